@@ -93,7 +93,7 @@ impl KvStore {
         // A full table evicts its lowest session ID. A session below all remaining ones may thus have been evicted, and
         // its command may be a retry that can no longer be recognized.
         let is_full = self.sessions.len() >= max_sessions.get();
-        let may_have_expired = is_full && Some(request_id.session) < self.oldest_session();
+        let may_have_expired = is_full && self.oldest_session().is_some_and(|oldest| request_id.session < oldest);
         if may_have_expired && let Some((&newest_session, _)) = self.sessions.last_key_value() {
             return ApplyResult::SessionExpired { newest_session };
         }

@@ -139,13 +139,19 @@ fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure
 #[test]
 fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Failure> {
     // Each voter of each cluster with two to four voters is removed in turn.
-    let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
+    let mut removals = Vec::new();
+    for voter_count in 2..=4 {
+        for node in 1..=voter_count {
+            removals.push((voter_count, HostId(node)));
+        }
+    }
+
     let mut cases = Vec::new();
-    for (seed, (voters, removed)) in (1..).zip(removals) {
-        let mut undisturbed = remove_and_add(voters, removed);
+    for (seed, (voter_count, removed)) in (1..).zip(removals) {
+        let mut undisturbed = remove_and_add(voter_count, removed);
         undisturbed.settings.requires_available_reconfiguration = true;
 
-        let mut interrupted = remove_and_add(voters, removed);
+        let mut interrupted = remove_and_add(voter_count, removed);
         interrupt_removal(&mut interrupted);
 
         for scenario in [undisturbed, interrupted] {
@@ -161,15 +167,15 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
     Ok(())
 }
 
-/// Returns a scenario with `voters` voters, one learner and a healthy network. The voter `removed` leaves, and returns
-/// with a slow disk.
-fn remove_and_add(voters: u16, removed: HostId) -> ScenarioBuilder {
-    let mut scenario = ScenarioBuilder::new(voters + 1);
+/// Returns a scenario with `voter_count` voters, one learner and a healthy network. The voter `removed` leaves, and
+/// returns with a slow disk.
+fn remove_and_add(voter_count: u16, removed: HostId) -> ScenarioBuilder {
+    let mut scenario = ScenarioBuilder::new(voter_count + 1);
     // A pre-vote would keep the removed node from requesting votes at all.
     scenario.settings.pre_vote = Some(false);
 
     let nodes = scenario.nodes();
-    let (voters, learners) = nodes.split_at(voters.into());
+    let (voters, learners) = nodes.split_at(voter_count.into());
     let mut members = Membership {
         voters: voters.to_vec(),
         learners: learners.to_vec(),

@@ -27,20 +27,13 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
     send: impl Fn(Request) -> F + Send + 'a,
 ) -> BoxFuture<'a, RpcResult<AppendResults<'a>>> {
     let mut requests = requests.fuse();
-    // All requests so far, merged into one and without the acknowledged entries. Each RPC sends a copy of it.
-    let mut unacknowledged: Option<Request> = None;
+    let mut unacknowledged = Unacknowledged::default();
     let mut in_flight: Vec<Pin<Box<F>>> = Vec::new();
 
     let results = stream::poll_fn(move |context| {
         loop {
             if let Some(result) = take_newest_result(&mut in_flight, context) {
-                // Later appends need not repeat what the follower has acknowledged.
-                if let Ok(Ok(matched)) = &result
-                    && let Some(request) = &mut unacknowledged
-                {
-                    request.entries.retain(|entry| Some(entry.log_id) > *matched);
-                    request.prev_log_id = *matched;
-                }
+                unacknowledged.on_result(&result);
                 return Poll::Ready(Some(result));
             }
 
@@ -56,21 +49,45 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
                 };
             };
 
-            let request = match &mut unacknowledged {
-                None => unacknowledged.insert(next),
-                // As in the Raft paper, a new commit index is sent with the next entries or heartbeat.
-                Some(_) if next.entries.is_empty() => continue,
-                Some(request) => {
-                    request.entries.extend(next.entries);
-                    request.leader_commit = next.leader_commit;
-                    request
-                }
-            };
-            in_flight.push(Box::pin(send(request.clone())));
+            if let Some(request) = unacknowledged.add(next) {
+                in_flight.push(Box::pin(send(request)));
+            }
         }
     });
 
     Box::pin(future::ready(Ok(results.boxed())))
+}
+
+/// All requests so far, merged into one and without the acknowledged entries.
+#[derive(Default)]
+struct Unacknowledged {
+    merged: Option<Request>,
+}
+
+impl Unacknowledged {
+    /// Adds the `next` request. Returns the merged request if it should be sent now.
+    fn add(&mut self, next: Request) -> Option<Request> {
+        match &mut self.merged {
+            None => self.merged = Some(next),
+            // As in the Raft paper, a new commit index is sent with the next entries or heartbeat.
+            Some(_) if next.entries.is_empty() => return None,
+            Some(request) => {
+                request.entries.extend(next.entries);
+                request.leader_commit = next.leader_commit;
+            }
+        }
+        self.merged.clone()
+    }
+
+    /// Removes the entries that `result` acknowledges, which later appends need not repeat.
+    fn on_result(&mut self, result: &RpcResult<AppendResult<TypeConfig>>) {
+        if let Ok(Ok(matched)) = result
+            && let Some(request) = &mut self.merged
+        {
+            request.entries.retain(|entry| Some(entry.log_id) > *matched);
+            request.prev_log_id = *matched;
+        }
+    }
 }
 
 /// Removes the newest call that has completed and all older ones, and returns its result.

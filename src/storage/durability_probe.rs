@@ -64,13 +64,11 @@ impl ProbeState {
     /// Notes the commit of `changes`, and returns what to read before it, or `None` if no probe is due.
     fn observe_commit<E: EngineTypes>(&mut self, host: &Host, changes: &[StateChange<E>]) -> Option<ProbeSource> {
         let is_routine = changes.iter().all(is_routine_change);
-        let was_routine = self.was_routine;
-        self.was_routine = is_routine;
+        let was_routine = std::mem::replace(&mut self.was_routine, is_routine);
 
         // The number of disk operations so far, or `None` while the disk has unsynced writes.
         let operations = host.disk_operations_if_synced();
-        let previous_operations = self.synced_operations;
-        self.synced_operations = operations;
+        let previous_operations = std::mem::replace(&mut self.synced_operations, operations);
 
         let now = host.now();
         let was_probed_recently = now - self.probed_at < ROUTINE_PROBE_INTERVAL;
@@ -80,15 +78,20 @@ impl ProbeState {
 
         self.probed_at = now;
         self.probes += 1;
+        Some(self.choose_source(previous_operations, operations))
+    }
+
+    /// Selects what a probe reads, given the numbers of disk operations at the previous commit and at this one.
+    fn choose_source(&self, previous_operations: Option<u64>, operations: Option<u64>) -> ProbeSource {
         if self.probes <= INITIAL_COPY_PROBES {
-            return Some(ProbeSource::DiskCopy);
+            return ProbeSource::DiskCopy;
         }
 
         // The live database shows what is durable only if the previous commit reached the disk and was synced.
         // Otherwise, its data may exist only in memory.
         match (previous_operations, operations) {
-            (Some(before), Some(after)) if before < after => Some(ProbeSource::LiveDatabase),
-            _ => Some(ProbeSource::DiskCopy),
+            (Some(before), Some(after)) if before < after => ProbeSource::LiveDatabase,
+            _ => ProbeSource::DiskCopy,
         }
     }
 }

@@ -62,34 +62,14 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
     let result = runner.run(&strategy, |case| {
         let mut search = search.borrow_mut();
 
-        // After a failure, proptest proposes simpler cases, and keeps those that fail too.
-        if let Some(smallest) = &search.smallest_failure {
-            let check = smallest.outcome.most_specific_failure();
-            search.shrink_runs += 1;
-            if search.shrink_runs > max_shrink_runs {
-                // Reporting all further candidates as passing ends the shrinking.
-                return Ok(());
-            }
-
-            let candidate = run(&case, system);
-            let fails_same_check = candidate.outcome.most_specific_failure() == check;
-            if fails_same_check && !holds(&candidate) {
-                return search.fail(candidate);
-            }
-            return Ok(());
+        if search.smallest_failure.is_some() {
+            return search.try_simpler_case(max_shrink_runs, || run(&case, system), &holds);
         }
 
         // Until a failure, proptest proposes the listed cases in order.
         let (listed, completed) = precomputed.borrow_mut().next().expect("every case should be listed");
         assert_eq!(*listed, case, "one seed should always generate the same cases");
-        search.tried += 1;
-        if !holds(&completed) {
-            return search.fail(completed);
-        }
-
-        prop_assume!(completed.outcome.is_conclusive(), "inconclusive");
-        search.coverage.add(&completed);
-        Ok(())
+        search.record_listed_case(completed, &holds)
     });
 
     let search = search.into_inner();
@@ -115,6 +95,44 @@ struct Search {
 }
 
 impl Search {
+    /// Records the run of a case before any has failed. An inconclusive run is rejected.
+    fn record_listed_case(
+        &mut self,
+        completed: CompletedRun,
+        holds: &impl Fn(&CompletedRun) -> bool,
+    ) -> Result<(), TestCaseError> {
+        self.tried += 1;
+        if !holds(&completed) {
+            return self.fail(completed);
+        }
+
+        prop_assume!(completed.outcome.is_conclusive(), "inconclusive");
+        self.coverage.add(&completed);
+        Ok(())
+    }
+
+    /// Runs a case that proptest proposes after a failure. proptest keeps it if this returns an error.
+    fn try_simpler_case(
+        &mut self,
+        max_runs: u32,
+        run: impl FnOnce() -> CompletedRun,
+        holds: &impl Fn(&CompletedRun) -> bool,
+    ) -> Result<(), TestCaseError> {
+        self.shrink_runs += 1;
+        if self.shrink_runs > max_runs {
+            // Reporting all further candidates as passing ends the shrinking.
+            return Ok(());
+        }
+
+        let smallest = self.smallest_failure.as_ref().expect("a case should have failed");
+        let candidate = run();
+        let fails_same_check = candidate.outcome.most_specific_failure() == smallest.outcome.most_specific_failure();
+        if fails_same_check && !holds(&candidate) {
+            return self.fail(candidate);
+        }
+        Ok(())
+    }
+
     fn fail(&mut self, run: CompletedRun) -> Result<(), TestCaseError> {
         self.smallest_failure = Some(run);
         Err(TestCaseError::fail("the property does not hold"))

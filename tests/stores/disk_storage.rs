@@ -81,14 +81,16 @@ fn foreign_data_is_rejected_and_left_unchanged() {
             .to_string()
     };
 
-    let text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
-    let other = MemoryDevice::default();
-    drop(schism_core::systems::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
+    let plain_text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
+    let other_database = MemoryDevice::default();
+    drop(
+        schism_core::systems::row_database::Database::open(other_database.clone(), "schism quorum storage 1").unwrap(),
+    );
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
 
     for (device, found) in [
-        (text, "Dear node"),
-        (other, "schism quorum storage 1"),
+        (plain_text, "Dear node"),
+        (other_database, "schism quorum storage 1"),
         (zero_prefixed, "data behind"),
     ] {
         let before = device.to_bytes();

@@ -173,22 +173,28 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
         .map(|node| (node, 0))
         .collect();
 
-    let recorded = trace
-        .events
-        .iter()
-        .filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
-    let mut acks: Vec<(HostId, ScenarioTime)> = recorded.map(|event| (event.host, event.time)).collect();
-    if acks.is_empty() {
-        let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end));
-        acks = history.operations.iter().filter_map(response).collect();
-    }
-
-    for (node, time) in acks {
+    for (node, time) in acknowledgements(history, trace) {
         if overlap_at(overlaps, node, time).is_some() {
             *counts.entry(node).or_insert(0) += 1;
         }
     }
     counts
+}
+
+/// Returns the node and time of each acknowledgement in `trace` or, if it has none, of each response in `history`.
+fn acknowledgements(history: &History, trace: &Trace) -> Vec<(HostId, ScenarioTime)> {
+    let recorded: Vec<_> = trace
+        .events
+        .iter()
+        .filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }))
+        .map(|event| (event.host, event.time))
+        .collect();
+    if !recorded.is_empty() {
+        return recorded;
+    }
+
+    let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end));
+    history.operations.iter().filter_map(response).collect()
 }
 
 /// Returns the total time during which two nodes both acknowledged writes as leaders for the same keys.
@@ -197,31 +203,36 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 /// invocation of its last acknowledged write. A deposed Raft leader therefore never adds to the total. It may still
 /// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
 pub fn concurrent_writers(overlaps: &[LeaderOverlap], history: &History) -> Duration {
-    // The time as a writer for each overlap, node and term, in the form that `tenure_overlaps` takes.
-    let mut spans = BTreeMap::new();
+    let mut writes_by_leader: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
     for write in history
         .operations
         .iter()
         .filter(|operation| operation.is_acknowledged_write())
     {
-        let Some(by) = write.acknowledger() else { continue };
-        let Some(overlap) = overlap_at(overlaps, by.node, write.end) else {
-            continue;
-        };
-
-        let span = spans.entry((overlap, by)).or_insert(LeaderTenure {
-            node: by.node,
-            scope: KeyScope::All,
-            term: by.term,
-            from: write.end,
-            until: write.start,
-        });
-        span.from = span.from.min(write.end);
-        span.until = span.until.max(write.start);
+        if let Some(leader) = write.acknowledger()
+            && let Some(overlap) = overlap_at(overlaps, leader.node, write.end)
+        {
+            writes_by_leader.entry((overlap, leader)).or_default().push(write);
+        }
     }
 
-    let writing = spans.into_values().filter(|span| span.from < span.until);
+    let writing = writes_by_leader
+        .into_iter()
+        .filter_map(|((_, leader), writes)| time_as_writer(leader.node, leader.term, &writes));
     total_duration(&tenure_overlaps(writing))
+}
+
+/// Returns the interval from the first completion among `writes` to the last invocation, unless it is empty.
+fn time_as_writer(node: HostId, term: u64, writes: &[&Operation]) -> Option<LeaderTenure> {
+    let from = writes.iter().map(|write| write.end).min()?;
+    let until = writes.iter().map(|write| write.start).max()?;
+    (from < until).then_some(LeaderTenure {
+        node,
+        scope: KeyScope::All,
+        term,
+        from,
+        until,
+    })
 }
 
 /// Returns the index of the overlap that involves `node` at `time`.

@@ -188,6 +188,46 @@ struct Guarantee {
     expiry: ScenarioTime,
 }
 
+impl Guarantee {
+    /// Returns the guarantee of a lease that was granted to `holder` at `now`.
+    fn new(holder: HostId, now: ScenarioTime, recorded_length: Duration) -> Guarantee {
+        // Renewals are recorded only in steps, so allow for one unrecorded step.
+        let length = recorded_length + recorded_length / RECORDS_PER_LEASE;
+        Guarantee {
+            holder,
+            length,
+            expiry: now + length,
+        }
+    }
+
+    /// Returns a violation if the holder, at `event`, relies on more `remaining` time than `grantor` honours.
+    fn check_reliance(
+        &self,
+        event: &Event,
+        grantor: HostId,
+        remaining: Duration,
+        first_clock_fault: ScenarioTime,
+    ) -> Option<Violation> {
+        // After a clock fault, only the lease's duration is a valid bound.
+        let honoured = if event.time < first_clock_fault {
+            self.expiry - event.time
+        } else {
+            self.length
+        };
+        if remaining <= honoured {
+            return None;
+        }
+
+        let finding = LeaseViolation::Overestimated {
+            time: Seconds(event.time),
+            holder: self.holder,
+            excess: Seconds(remaining - honoured),
+            grantor,
+        };
+        Some(violation(event, &[self.holder, grantor], &[], finding))
+    }
+}
+
 /// Finds the first holder that relies on a lease for longer than its grantor honours it.
 fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
     let mut by_grantor: BTreeMap<HostId, Guarantee> = BTreeMap::new();
@@ -197,41 +237,16 @@ fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Viola
             EventKind::Lease {
                 to, local_time, until, ..
             } => {
-                let recorded_length = until - local_time;
-                // Renewals are recorded only in steps, so allow for one unrecorded step.
-                let length = recorded_length + recorded_length / RECORDS_PER_LEASE;
-                let guarantee = Guarantee {
-                    holder: to,
-                    length,
-                    expiry: event.time + length,
-                };
-                by_grantor.insert(event.host, guarantee);
+                by_grantor.insert(event.host, Guarantee::new(to, event.time, until - local_time));
             }
             // A holder relies on a lease. Ignore one that has already expired, for example during a pause.
             EventKind::Leased { by, local_time, until } if local_time < until => {
-                let holder = event.host;
-                let Some(guarantee) = by_grantor.get(&by).filter(|guarantee| guarantee.holder == holder) else {
-                    continue;
-                };
-
-                // After a clock fault, only the lease's duration is a valid bound.
-                let honoured = if event.time < first_clock_fault {
-                    guarantee.expiry - event.time
-                } else {
-                    guarantee.length
-                };
-                let remaining = until - local_time;
-                if remaining <= honoured {
-                    continue;
+                if let Some(guarantee) = by_grantor.get(&by)
+                    && guarantee.holder == event.host
+                    && let Some(violation) = guarantee.check_reliance(event, by, until - local_time, first_clock_fault)
+                {
+                    return Some(violation);
                 }
-
-                let finding = LeaseViolation::Overestimated {
-                    time: Seconds(event.time),
-                    holder,
-                    excess: Seconds(remaining - honoured),
-                    grantor: by,
-                };
-                return Some(violation(event, &[holder, by], &[], finding));
             }
             _ => {}
         }
@@ -333,22 +348,18 @@ impl Grantor {
 
     /// Records `grant`, and returns a violation if it was requested while another node's lease is valid.
     fn record_grant(&mut self, event: &Event, grant: Grant) -> Option<Violation> {
-        let rival = self.current.filter(|current| current.holder != grant.holder);
+        let Some(rival) = self.current.filter(|current| current.holder != grant.holder) else {
+            self.replace_current(grant);
+            return None;
+        };
 
-        // Only the holder can release a lease.
+        // A node cannot release the lease of another.
         let is_release = !grant.requested && grant.expiry <= grant.start;
-        if is_release && rival.is_some() {
+        if is_release {
             return None;
         }
+        self.replace_current(grant);
 
-        // A restart voids the grant until the new holder is notified, so remember what to restore.
-        let is_new_holder = rival.is_some() || self.current.is_none();
-        if is_new_holder && self.rollback.is_none() {
-            self.rollback = Some(self.current);
-        }
-        self.current = Some(grant);
-
-        let rival = rival?;
         let is_granted_early = grant.requested && grant.start < rival.expiry;
         if !is_granted_early {
             return None;
@@ -363,6 +374,16 @@ impl Grantor {
         };
         let nodes = [event.host, rival.holder, grant.holder];
         Some(violation(event, &nodes, &[rival.term, grant.term], finding))
+    }
+
+    /// Makes `grant` the current lease. A restart voids a change of holder until the new holder is notified, so this
+    /// remembers what to restore.
+    fn replace_current(&mut self, grant: Grant) {
+        let is_new_holder = self.current.is_none_or(|current| current.holder != grant.holder);
+        if is_new_holder && self.rollback.is_none() {
+            self.rollback = Some(self.current);
+        }
+        self.current = Some(grant);
     }
 }
 

@@ -31,7 +31,7 @@ pub use rules::sort_most_specific_first;
 pub use schism_trace::time::ScenarioTime;
 pub use verdict::Verdict;
 
-use schism_trace::{Event, EventId, EventKind, HostId, MessageId, Trace};
+use schism_trace::{Event, EventId, EventKind, HostId, HostSet, MessageId, Trace};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -119,6 +119,14 @@ impl fmt::Display for Certificate {
 /// Returns the cluster members at `instant`, according to the latest configuration seen in any log. Returns all
 /// nodes if no configuration was recorded.
 fn members_at(trace: &Trace, instant: ScenarioTime) -> impl Iterator<Item = HostId> {
+    let members = latest_members(trace, instant);
+    trace
+        .node_ids()
+        .filter(move |node| members.is_none_or(|members| members.contains(*node)))
+}
+
+/// Returns the voters and learners of the configuration with the greatest log position recorded by `instant`.
+fn latest_members(trace: &Trace, instant: ScenarioTime) -> Option<HostSet> {
     let configurations = trace
         .events
         .iter()
@@ -135,11 +143,8 @@ fn members_at(trace: &Trace, instant: ScenarioTime) -> impl Iterator<Item = Host
             };
             Some((position, voters.union(joint).union(learners)))
         });
-    let newest = configurations.max_by_key(|(position, _)| *position);
-
-    trace
-        .node_ids()
-        .filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
+    let (_, members) = configurations.max_by_key(|(position, _)| *position)?;
+    Some(members)
 }
 
 /// The name of a check, as it appears in JSON output.

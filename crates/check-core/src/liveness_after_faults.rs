@@ -8,7 +8,7 @@
 //! A lock need not be fair. If all writes are compare-and-sets, a rejection therefore counts once any has succeeded.
 
 use super::{Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
-use crate::history::History;
+use crate::history::{History, Operation};
 use schism_trace::kv::Op;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{HostSet, Trace};
@@ -118,19 +118,23 @@ fn progress_by_client(history: &History, since: ScenarioTime) -> BTreeMap<u32, C
         }
 
         let is_get = matches!(operation.op, Op::Get { .. });
-        let served_at = if operation.outcome().is_none() {
-            None
-        } else if is_get || operation.is_acknowledged_write() {
-            Some(operation.end)
-        } else {
-            // A lock need not be fair, so a rejection counts once any client has been granted the lock.
-            first_grant.map(|first_grant| operation.end.max(first_grant))
-        };
-
         let progress = if is_get { &mut client.gets } else { &mut client.writes };
-        progress.record(operation.start, served_at);
+        progress.record(operation.start, served_at(operation, first_grant));
     }
     clients
+}
+
+/// Returns the time from which `operation` counts as served, if it does.
+fn served_at(operation: &Operation, first_grant: Option<ScenarioTime>) -> Option<ScenarioTime> {
+    let is_get = matches!(operation.op, Op::Get { .. });
+    if operation.outcome().is_none() {
+        None
+    } else if is_get || operation.is_acknowledged_write() {
+        Some(operation.end)
+    } else {
+        // A lock need not be fair, so a rejection counts once any client has been granted the lock.
+        first_grant.map(|first_grant| operation.end.max(first_grant))
+    }
 }
 
 /// Returns the time of the first successful write from `since` on, if all of these writes are compare-and-sets.
@@ -231,7 +235,7 @@ fn describe_circumstances(params: &LivenessParams) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Operation, OperationStatus};
+    use crate::history::OperationStatus;
     use schism_trace::EventKind;
     use schism_trace::kv::{Key, Response};
     use std::ops::Range;

@@ -67,12 +67,14 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         return false;
     };
 
-    let observers = on_key
+    let later_observers = on_key
         .iter()
+        .copied()
         .filter(|other| other.start >= proof.start && other.observed_value().is_some());
-    let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
+    let (stale, up_to_date): (Vec<&Operation>, Vec<_>) =
+        later_observers.partition(|observer| families.misses(write, observer));
 
-    let until = known_overwritten_at(write, &on_key, &newer).max(proof.end);
+    let until = known_overwritten_at(write, &on_key, &up_to_date).max(proof.end);
 
     stale
         .into_iter()

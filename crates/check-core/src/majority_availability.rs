@@ -67,6 +67,34 @@ pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams)
         .find_map(|kind| check_kind(history, trace, params, kind))
 }
 
+/// Returns the outages of the operations of one kind that exceed the limit, and for which `majority` is at fault.
+fn excessive_outages(
+    history: &History,
+    trace: &Trace,
+    params: &ConnectedMajorityParams,
+    kind: RequestKind,
+    majority: &ConnectedMajority,
+) -> Vec<Outage> {
+    let is_reachable = |client: u32| {
+        let host = params.client_hosts.get(client as usize);
+        host.is_some_and(|host| majority.clients.contains(*host))
+    };
+    let operations: Vec<&Operation> = operations_of_kind(history, kind)
+        .filter(|operation| is_reachable(operation.client))
+        .collect();
+
+    let is_excessive = |outage: &Outage| {
+        // Waiting time counts only for all operations together. A single kind must keep failing after the limit.
+        let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited > params.limit;
+        waited_too_long || outage.late_failures >= MIN_LATE_FAILURES
+    };
+    // The majority is at fault only if a request reached it after the limit.
+    let is_at_fault = |outage: &Outage| received_request(trace, majority, outage.from + params.limit, outage.until);
+
+    let outages = find_outages(&operations, majority, params.limit);
+    outages.into_iter().filter(is_excessive).filter(is_at_fault).collect()
+}
+
 /// Returns a violation for the longest excessive outage of the operations of one kind.
 fn check_kind(
     history: &History,
@@ -76,22 +104,8 @@ fn check_kind(
 ) -> Option<Violation> {
     let mut excessive = Vec::new();
     for majority in params.majorities {
-        let is_reachable = |client: u32| {
-            let host = params.client_hosts.get(client as usize);
-            host.is_some_and(|host| majority.clients.contains(*host))
-        };
-        let operations: Vec<&Operation> = operations_of_kind(history, kind)
-            .filter(|operation| is_reachable(operation.client))
-            .collect();
-
-        for outage in find_outages(&operations, majority, params.limit) {
-            // Waiting time counts only for all operations together. A single kind must keep failing after the limit.
-            let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited > params.limit;
-            let is_excessive = waited_too_long || outage.late_failures >= MIN_LATE_FAILURES;
-            // The majority is at fault only if a request reached it after the limit.
-            if is_excessive && received_request(trace, majority, outage.from + params.limit, outage.until) {
-                excessive.push((majority.nodes, outage));
-            }
+        for outage in excessive_outages(history, trace, params, kind, majority) {
+            excessive.push((majority.nodes, outage));
         }
     }
 
@@ -146,31 +160,39 @@ fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit: 
 
 /// Measures how `operations`, which are sorted by start time, fared in an interval without acknowledgements.
 fn measure_outage(operations: &[&Operation], from: ScenarioTime, until: ScenarioTime, limit: Duration) -> Outage {
-    let mut outage = Outage {
+    let in_flight = || {
+        operations
+            .iter()
+            .copied()
+            .filter(|operation| operation.start < until && operation.end > from)
+    };
+    // No operation is acknowledged in the interval, so one that ends within it has failed.
+    let is_late_failure = |operation: &&Operation| operation.start > from + limit && operation.end < until;
+
+    Outage {
         from,
         until,
-        ..Outage::default()
-    };
+        waited: waiting_time(in_flight(), from, until),
+        attempted: in_flight().count(),
+        late_failures: in_flight().filter(is_late_failure).count(),
+    }
+}
+
+/// Returns the time between `from` and `until` during which at least one of the sorted `operations` was in flight.
+fn waiting_time<'a>(
+    operations: impl Iterator<Item = &'a Operation>,
+    from: ScenarioTime,
+    until: ScenarioTime,
+) -> Duration {
+    let mut waited = Duration::ZERO;
     let mut counted_until = from;
     for operation in operations {
-        let overlaps = operation.start < until && operation.end > from;
-        if !overlaps {
-            continue;
-        }
-        outage.attempted += 1;
-
-        // Time during which several clients wait counts once.
         let wait_start = operation.start.max(counted_until);
         let wait_end = operation.end.min(until);
-        outage.waited += wait_end - wait_start;
+        waited += wait_end - wait_start;
         counted_until = counted_until.max(wait_end);
-
-        // No operation is acknowledged in the interval, so one that ends within it has failed.
-        if operation.start > from + limit && operation.end < until {
-            outage.late_failures += 1;
-        }
     }
-    outage
+    waited
 }
 
 /// Returns `true` if a node of `majority` received a client request in the given interval.

@@ -41,7 +41,7 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         // The node either returned this version to a client, or stored it.
         let version = Version { counter, writer };
         let finding = if returned {
-            let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
+            let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|held| *held >= version);
             let holders: HostSet = trace.node_ids().filter(has_version).collect();
             check_majority(event, key, version, holders, trace.nodes)
         } else {

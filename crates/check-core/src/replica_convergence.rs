@@ -24,6 +24,19 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
         return None;
     }
 
+    let required = required_nodes(trace, excused);
+    if let Some(&node) = required.iter().find(|node| !states.contains_key(*node)) {
+        return Some(violation_at_end(trace, Divergence::Unreadable { node }, vec![node]));
+    }
+
+    let first = *required.first()?;
+    let diverged = required.into_iter().find(|node| states[node] != states[&first])?;
+    let finding = Divergence::DifferentStates { first, diverged };
+    Some(violation_at_end(trace, finding, vec![first, diverged]))
+}
+
+/// Returns the nodes that must converge.
+fn required_nodes(trace: &Trace, excused: HostSet) -> Vec<HostId> {
     // A stale request may have removed a node for good, so only the final members must then converge.
     let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
         members_at(trace, ScenarioTime::NEVER).collect()
@@ -31,18 +44,12 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
         trace.node_ids().collect()
     };
     required.retain(|node| !excused.contains(*node));
-    let first = *required.first()?;
+    required
+}
 
-    let (finding, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
-        Some(unresponsive) => (Divergence::Unreadable { node: unresponsive }, vec![unresponsive]),
-        None => {
-            let diverged = required.into_iter().find(|node| states[node] != states[&first])?;
-            (Divergence::DifferentStates { first, diverged }, vec![first, diverged])
-        }
-    };
-
+fn violation_at_end(trace: &Trace, finding: Divergence, nodes: Vec<HostId>) -> Violation {
     let at = trace.events.last().map(|event| event.time);
-    Some(Violation {
+    Violation {
         check: CheckName::Convergence,
         certificate: Certificate {
             finding: finding.into(),
@@ -50,7 +57,7 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
             at,
             ..Default::default()
         },
-    })
+    }
 }
 
 /// Returns `true` if a membership request was delivered twice or after a newer one.
@@ -163,7 +170,10 @@ mod tests {
             "a missing state is a violation"
         );
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
+    }
 
+    #[test]
+    fn certificate_names_the_diverged_nodes_and_the_time() {
         let Certificate { finding, at, .. } = certificate(&[(N1, STATE_A), (N2, STATE_A), (N3, STATE_B)]).unwrap();
         assert_eq!(
             finding.to_string(),

@@ -85,11 +85,12 @@ pub fn check(
         writing_periods(history, trace)
     };
 
-    let certificate = |suspect: &NonLinearizableKey| {
+    let find_violation = |suspect: &NonLinearizableKey| {
         let acks = collect_acks(history, trace, suspect, &tenures, &log);
-        find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace, names))
+        let (first, second) = find_conflicting_pair(&acks, &log, has_roles)?;
+        Some(build_violation(first, second, trace, names))
     };
-    suspects.iter().filter_map(certificate).collect()
+    suspects.iter().filter_map(find_violation).collect()
 }
 
 /// Returns the periods in which a node acknowledged one write after another without a crash.
@@ -764,24 +765,27 @@ mod tests {
 
     #[test]
     fn pairs_in_the_witness_are_preferred() {
+        // The witness holds only `WRITE_1` and `WRITE_2`. Two other writes conflict before them.
+        const OTHER_1: u32 = 7;
+        const OTHER_2: u32 = 8;
+        let other_writes = [
+            (N1, apply(OTHER_1)),
+            (N1, acknowledge(OTHER_1)),
+            (N2, apply(OTHER_2)),
+            (N2, acknowledge(OTHER_2)),
+        ];
         let mut steps = fork();
-        steps.splice(
-            2..2,
-            [
-                (N1, apply(7)),
-                (N1, acknowledge(7)),
-                (N2, apply(8)),
-                (N2, acknowledge(8)),
-            ],
-        );
+        let first_write = position_of(&steps, (N1, apply(WRITE_1)));
+        steps.splice(first_write..first_write, other_writes);
 
-        let both = certificates(&[put(7, N1), put(8, N2), put(WRITE_1, N1), put(WRITE_2, N2)], &steps);
-        assert_eq!(both[0].operations, [1, 2]);
+        let reported_pair = |witness_writes: &[Operation]| {
+            let mut operations = vec![put(OTHER_1, N1), put(OTHER_2, N2)];
+            operations.extend_from_slice(witness_writes);
+            certificates(&operations, &steps).remove(0).operations
+        };
 
-        let one = certificates(&[put(7, N1), put(8, N2), put(WRITE_1, N1)], &steps);
-        assert!(one[0].operations.contains(&1));
-
-        let none = certificates(&[put(7, N1), put(8, N2)], &steps);
-        assert_eq!(none[0].operations, [7, 8]);
+        assert_eq!(reported_pair(&[put(WRITE_1, N1), put(WRITE_2, N2)]), [WRITE_1, WRITE_2]);
+        assert!(reported_pair(&[put(WRITE_1, N1)]).contains(&WRITE_1));
+        assert_eq!(reported_pair(&[]), [OTHER_1, OTHER_2]);
     }
 }

@@ -168,12 +168,13 @@ impl CheckArgs {
         let mut svg_output = SvgOutput::default();
         for file in &self.files {
             let (report, svg) = match self.check(file, terminal) {
+                Ok(checked) => checked,
                 Err(error @ CliError::Input(_)) if self.files.len() > 1 => {
                     error.print();
                     summary.refused += 1;
                     continue;
                 }
-                checked => checked?,
+                Err(error) => return Err(error),
             };
 
             summary.add(&report);
@@ -190,41 +191,52 @@ impl CheckArgs {
     /// Reads and checks one file. Also returns its timeline if `--svg` is set.
     fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
         let started = Instant::now();
-        let model_name = self.model.as_deref();
         let contents = self.input.read(file, terminal)?;
 
         let columns = match contents {
-            HistoryFileContents::Register(columns) => match model_name {
-                None | Some("register") => Ok(columns),
-                Some(name) => {
-                    let reason = format!(
-                        "this format holds only register operations, not {name} operations; use an event format"
-                    );
-                    Err(FormatError { line: 1, reason })
-                }
-            },
+            HistoryFileContents::Register(columns) => {
+                self.require_register_model(file)?;
+                columns
+            }
             HistoryFileContents::Events(history) => {
-                let non_register_model = match model_name {
-                    Some(name) => MODELS.iter().find(|model| model.name == name),
-                    None => infer_model(&history),
-                };
-                if let Some(model) = non_register_model {
+                if let Some(model) = self.non_register_model(&history) {
                     let read_s = started.elapsed().as_secs_f64();
                     let report = self.check_model(file, model, &history)?;
                     return Ok((self.complete_report(report, file, read_s), None));
                 }
 
                 // The only supported name that is not in `MODELS` is `register`.
-                let assume_register = model_name.is_some();
-                history.into_register(assume_register)
+                let assume_register = self.model.is_some();
+                history
+                    .into_register(assume_register)
+                    .map_err(|error| history_error(file, error))?
             }
         };
-        let columns = columns.map_err(|error| history_error(file, error))?;
         let read_s = started.elapsed().as_secs_f64();
 
         let registers = self.check_registers(file, columns, terminal)?;
         let svg = if self.svg.is_some() { registers.svg() } else { None };
         Ok((self.complete_report(registers.report, file, read_s), svg))
+    }
+
+    /// Rejects a `--model` other than the register, for a `file` whose format holds only register operations.
+    fn require_register_model(&self, file: &str) -> Result<(), CliError> {
+        match self.model.as_deref() {
+            None | Some("register") => Ok(()),
+            Some(name) => {
+                let reason =
+                    format!("this format holds only register operations, not {name} operations; use an event format");
+                Err(history_error(file, FormatError { line: 1, reason }))
+            }
+        }
+    }
+
+    /// Returns the model that `--model` names, or else the one inferred from `history`. `None` means the register.
+    fn non_register_model(&self, history: &RawHistory) -> Option<&'static NamedModel> {
+        match self.model.as_deref() {
+            Some(name) => MODELS.iter().find(|model| model.name == name),
+            None => infer_model(history),
+        }
     }
 
     /// Adds the fields that do not depend on the model.
@@ -344,11 +356,12 @@ impl CheckArgs {
         }
 
         svg_output.verdict = Some(verdict);
-        let written = write_atomic(path, svg).map_err(CliError::from);
-        let written = svg_output
+        let write_result = write_atomic(path, svg).map_err(CliError::from);
+        let is_written = svg_output
             .write_errors
-            .warn_on_error(written, "choose another file with --svg")?;
-        if written.is_some() {
+            .warn_on_error(write_result, "choose another file with --svg")?
+            .is_some();
+        if is_written {
             terminal.print_note(&format!("timeline: {}", path.display()));
         }
         Ok(())

@@ -64,6 +64,16 @@ pub(crate) fn history_error(file: &str, error: FormatError) -> CliError {
     CliError::input(format!("{file}, line {}: {}", error.line, error.reason))
 }
 
+/// Opens `file`, or standard input for `-`. Returns the reader and its length in bytes, which is 0 if it is unknown.
+fn open_with_length(file: &str) -> std::io::Result<(Box<dyn Read>, u64)> {
+    if file == "-" {
+        return Ok((Box::new(stdin().lock()), 0));
+    }
+    let opened = File::open(file)?;
+    let length = opened.metadata()?.len();
+    Ok((Box::new(opened), length))
+}
+
 /// Reads and decompresses a file. Stops early if the input is clearly not a history, because the input may be an
 /// endless stream.
 fn read_bytes(
@@ -73,25 +83,18 @@ fn read_bytes(
     terminal: &Terminal,
 ) -> Result<Vec<u8>, CliError> {
     let unreadable = |error: std::io::Error| CliError::input(format!("{file}: {error}"));
-    const UNKNOWN_LENGTH: u64 = 0;
-    let (source, length): (Box<dyn Read>, u64) = if file == "-" {
-        (Box::new(stdin().lock()), UNKNOWN_LENGTH)
-    } else {
-        let opened = File::open(file).map_err(unreadable)?;
-        let length = opened.metadata().map_err(unreadable)?.len();
-        (Box::new(opened), length)
-    };
+    let (source, length) = open_with_length(file).map_err(unreadable)?;
     let bar = terminal.progress_bar(length, &format!("reading {file}"));
-    let mut text = decompress_if_gzip(BufReader::new(bar.wrap_read(source))).map_err(unreadable)?;
+    let mut reader = decompress_if_gzip(BufReader::new(bar.wrap_read(source))).map_err(unreadable)?;
 
     let mut bytes = Vec::new();
     loop {
-        let read = text
+        let chunk_length = reader
             .by_ref()
             .take(CHUNK_SIZE)
             .read_to_end(&mut bytes)
             .map_err(unreadable)?;
-        if read == 0 {
+        if chunk_length == 0 {
             break;
         }
 

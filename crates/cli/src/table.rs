@@ -175,12 +175,13 @@ impl TableArgs {
         terminal: &Terminal,
     ) -> Result<(), CliError> {
         // Each run has a number, which encodes its row (a system), its column (a scenario) and its seed.
-        let rows = systems.to_vec();
-        let columns = scenarios.to_vec();
+        let owned_systems = systems.to_vec();
+        let owned_scenarios = scenarios.to_vec();
         let job = move |number| {
-            let TableRun { row, column, seed } = TableRun::from_number(number, seeds, columns.len());
-            let scenario = adapt_scenario(&columns[column], rows[row]);
-            run(&scenario, rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
+            let TableRun { row, column, seed } = TableRun::from_number(number, seeds, owned_scenarios.len());
+            let system = owned_systems[row];
+            let scenario = adapt_scenario(&owned_scenarios[column], system);
+            run(&scenario, system, seed, &RunOptions::default()).map(|completed| RunMetrics::from_run(&completed))
         };
 
         let run_count = seeds.count() * table.cells().len() as u64;

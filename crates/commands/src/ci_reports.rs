@@ -146,12 +146,12 @@ fn render_markdown(results: &SeedResults) -> String {
     let summary = &results.summary;
     let seeds = pluralize(summary.tally.seeds, "seed");
     let failures = results.untolerated().count() as u64;
-    let verdict = if failures == 0 && summary.tally.describe_missing_evidence().is_some() {
-        "**inconclusive**".into()
-    } else if failures == 0 {
-        "all as expected".into()
-    } else {
+    let verdict = if failures > 0 {
         format!("**{} not as expected**", pluralize(failures, "seed"))
+    } else if summary.tally.describe_missing_evidence().is_some() {
+        "**inconclusive**".into()
+    } else {
+        "all as expected".into()
     };
 
     let mut text = format!("## {}: {seeds}, {verdict}\n\n", title(summary));

@@ -71,8 +71,8 @@ impl CompareArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let input = self.scenario_args.load()?;
         let systems = self.systems.resolve(input.settings())?;
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &systems);
-        ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
+        let input_files = scenario_inputs(&self.scenario_args.scenario, &input, &systems);
+        ensure_no_overwrite(&input_files, &[("--html", &self.html)])?;
 
         let seed = self.seed.resolve(&input);
         let input = self.sim.apply(input, &systems)?;
@@ -91,7 +91,7 @@ impl CompareArgs {
                 .map(|run| dir.join(recording_file_name(&run.to_recording(), "")))
                 .collect();
             for path in &paths {
-                ensure_no_overwrite(&inputs, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
+                ensure_no_overwrite(&input_files, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
             }
             let written = write_recordings(&comparison, &paths);
             write_errors.warn_on_error(written, "choose another directory with --out")?;

@@ -166,17 +166,12 @@ impl DeterminismCheck<'_> {
         let (digest, trace) = self.run_in_fresh_process(&factors, self.spec)?;
         let matches_in_changed_env = report_repetition(first, description, digest, &trace, terminal);
 
-        // If only the changed environment makes a difference, change one factor at a time to find the cause.
-        let mut culprits = Vec::new();
         let depends_on_env = matches_in_fresh_process && !matches_in_changed_env;
-        if depends_on_env {
-            for factor in factors {
-                let (digest, _) = self.run_in_fresh_process(&[factor], self.spec)?;
-                if digest != first.outcome.digest {
-                    culprits.push(factor.description());
-                }
-            }
-        }
+        let culprits = if depends_on_env {
+            self.find_culprits(&factors, first.outcome.digest)?
+        } else {
+            Vec::new()
+        };
 
         Ok(Repetitions {
             matches_in_process,
@@ -184,6 +179,18 @@ impl DeterminismCheck<'_> {
             matches_in_changed_env,
             culprits,
         })
+    }
+
+    /// Changes one of `factors` at a time, and describes those that lead to another digest than `expected`.
+    fn find_culprits(&self, factors: &[EnvFactor], expected: Digest) -> Result<Vec<&'static str>, CliError> {
+        let mut culprits = Vec::new();
+        for &factor in factors {
+            let (digest, _) = self.run_in_fresh_process(&[factor], self.spec)?;
+            if digest != expected {
+                culprits.push(factor.description());
+            }
+        }
+        Ok(culprits)
     }
 
     /// Executes `spec` in a new process with the given factors changed.

@@ -44,7 +44,9 @@ impl FaultArgs {
             )));
         };
 
-        scenario.enumerate = self.enumerate.clone().or(scenario.enumerate);
+        if let Some(bound) = &self.enumerate {
+            scenario.enumerate = Some(bound.clone());
+        }
         if !self.random_sequences {
             return Ok(RunInput::Scenario(scenario));
         }

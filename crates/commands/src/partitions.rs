@@ -36,8 +36,7 @@ impl PartitionsArgs {
     /// Runs every partition on every system, and prints the picture.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         // The partition lasts long enough for each client to try every node after a failover.
-        let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes);
-        let bound = bound
+        let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes)
             .parse::<ScheduleBound>()
             .map_err(|error| CliError::Usage(error.to_string()))?;
         let faults = FaultArgs {
@@ -47,8 +46,8 @@ impl PartitionsArgs {
 
         let input = faults.apply(load_input(&self.scenario)?)?;
         let systems = self.systems.resolve(input.settings())?;
-        let inputs = scenario_inputs(&self.scenario, &input, &systems);
-        ensure_no_overwrite(inputs, &[("--html", &self.html)])?;
+        let input_files = scenario_inputs(&self.scenario, &input, &systems);
+        ensure_no_overwrite(input_files, &[("--html", &self.html)])?;
         let input = self.sim.apply(input, &systems)?;
         let arguments = portable_scenario_arg(&self.scenario) + &faults.to_options();
         let command = |system: &str, seed| format_run_command(&arguments, system, seed, input.settings().simulator());

@@ -151,19 +151,22 @@ pub(crate) fn replay(
     };
 
     // If the recorded violation did not recur, `replayed` may be a run with another seed.
-    let spec = spec.with_seed(replayed.outcome.seed);
-    let is_recorded_run = !is_overridden && spec.seed == recording.spec.seed;
-    let mut command = format_replay_command(Path::new(file), system.name());
-    if !is_recorded_run {
-        command += &format_overrides(&spec, system);
-    }
-    let reproduction = Reproduction {
-        command,
-        is_recorded: is_recorded_run,
+    let replayed_spec = spec.with_seed(replayed.outcome.seed);
+    let replay_command = format_replay_command(Path::new(file), system.name());
+    let reproduction = if is_overridden || replayed_spec.seed != recording.spec.seed {
+        Reproduction {
+            command: replay_command + &format_overrides(&replayed_spec, system),
+            is_recorded: false,
+        }
+    } else {
+        Reproduction {
+            command: replay_command,
+            is_recorded: true,
+        }
     };
 
     let determinism = DeterminismCheck {
-        spec: &spec,
+        spec: &replayed_spec,
         system,
         options,
     };

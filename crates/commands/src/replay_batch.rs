@@ -33,10 +33,7 @@ pub(crate) fn replay_all(
     let mut has_harness_error = false;
     for path in paths {
         for file in list_recordings(path)? {
-            // A panic in one replay must not hide the results of the others.
-            let replayed = catch_unwind(AssertUnwindSafe(|| replay_file(&file, system, options)));
-            let panicked = |_| Err(CliError::Harness("the replay panicked; see the message above".into()));
-            let entry = match replayed.unwrap_or_else(panicked) {
+            let entry = match replay_catching_panic(&file, system, options) {
                 Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
                     ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
                     recording_files::save_with_trace(&run, &file)?;
@@ -105,6 +102,16 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     } else {
         Ok(files)
     }
+}
+
+/// Like [`replay_file`], but turns a panic into an error, so that it does not hide the results of other replays.
+fn replay_catching_panic(
+    file: &Path,
+    system: Option<System>,
+    options: &RunOptions,
+) -> Result<(ReplayEntry, CompletedRun), CliError> {
+    catch_unwind(AssertUnwindSafe(|| replay_file(file, system, options)))
+        .unwrap_or_else(|_| Err(CliError::Harness("the replay panicked; see the message above".into())))
 }
 
 /// Replays one recording with `system`, or else the recorded one. Unless the replay is identical, the entry says why.

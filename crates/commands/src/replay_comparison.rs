@@ -51,17 +51,18 @@ impl Replay<'_> {
             return Ok((entry, replayed));
         }
 
-        let mut has_system_changed = true;
-        if is_recorded_system(system, recording) {
-            has_system_changed = self.explain_divergence(&replayed, &mut entry)?;
-        }
+        let has_system_changed = if is_recorded_system(system, recording) {
+            self.explain_divergence(&replayed, &mut entry)?
+        } else {
+            true
+        };
 
         // The search for a failing schedule needs no message descriptions.
-        let runner = InProcessRunner {
+        let search_runner = InProcessRunner {
             system,
             options: options.with_message_descriptions(false),
         };
-        let investigation = investigate(&runner, recording, replayed.outcome.verdict, has_system_changed)?;
+        let investigation = investigate(&search_runner, recording, replayed.outcome.verdict, has_system_changed)?;
         let Some(Investigation { schedules, doubt }) = investigation else {
             return Ok((entry, replayed));
         };
@@ -101,13 +102,15 @@ impl Replay<'_> {
         let second_replay = execute(&recording.spec, self.system, self.options)?;
         entry.is_deterministic = Some(second_replay.outcome.digest == replayed.outcome.digest);
 
-        let has_system_changed = match self.system.program() {
-            // A node program whose command names no file can be identified only by its behaviour, which has diverged.
-            Some(_) if recording.inputs.programs.is_empty() => !replayed.inputs.has_processes(),
-            Some(_) => changes.has_system_changed,
+        if self.system.program().is_none() {
             // The system is part of this executable. An unknown build counts as a different one.
-            None => entry.same_build != Some(true),
-        };
-        Ok(has_system_changed)
+            return Ok(entry.same_build != Some(true));
+        }
+        if recording.inputs.programs.is_empty() {
+            // A node program whose command names no file can be identified only by its behaviour, which has diverged.
+            let is_node_program = !replayed.inputs.has_processes();
+            return Ok(is_node_program);
+        }
+        Ok(changes.has_system_changed)
     }
 }

@@ -80,10 +80,9 @@ impl SeedResults {
         };
 
         // The tally needs a seed before its replacement, which may be the smaller number.
-        let (requested, replacements): (Vec<_>, Vec<_>) = log
-            .entries
-            .iter()
-            .partition(|(seed, _)| log.headers.iter().any(|header| header.contains(**seed)));
+        let is_requested = |seed: u64| log.headers.iter().any(|logged| logged.contains(seed));
+        let (requested, replacements): (Vec<_>, Vec<_>) =
+            log.entries.iter().partition(|(seed, _)| is_requested(**seed));
         for (_, entry) in requested.into_iter().chain(replacements) {
             // A log holds no recording that could be saved.
             let no_recording = || None;

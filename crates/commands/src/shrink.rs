@@ -148,7 +148,7 @@ impl ShrinkArgs {
         write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
     ) -> Result<(PathBuf, Option<Rerun>), CliError> {
-        let path = self.out.clone().unwrap_or_else(|| {
+        let preferred_path = self.out.clone().unwrap_or_else(|| {
             recording_files::default_path(&recording_file::recording_file_name(&shrunk.recording, SHRUNK_SUFFIX))
         });
 
@@ -157,7 +157,7 @@ impl ShrinkArgs {
                 warn("warning: not saved as a regression, because a run that aborts has no verdict to compare");
             }
             let write = |path: &Path| Ok(write_atomic(path, shrunk.recording.to_toml())?);
-            let path = write_with_fallback(path, write, write_errors)?;
+            let path = write_with_fallback(preferred_path, write, write_errors)?;
             return Ok((path, None));
         }
 
@@ -171,11 +171,11 @@ impl ShrinkArgs {
         }
 
         let write = |path: &Path| recording_files::save_with_trace(&run, path);
-        let path = write_with_fallback(path, write, write_errors)?;
+        let path = write_with_fallback(preferred_path, write, write_errors)?;
         if self.save {
             let saved = recording_files::save_regression(&run, SHRUNK_SUFFIX);
-            if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
-                let command = recording_files::format_replay_command(&saved, &run.outcome.system);
+            if let Some(regression_path) = write_errors.warn_on_error(saved, "use the file below instead")? {
+                let command = recording_files::format_replay_command(&regression_path, &run.outcome.system);
                 terminal.print_note(&format!("saved: {command}"));
             }
         }
@@ -195,18 +195,20 @@ impl ShrinkArgs {
         };
 
         let recorded = recording.system.as_str();
-        match self.system_arg.selected()? {
-            Some(system) if system.name() == recorded => Ok((system, recording.spec.seed)),
-            // A system file may have moved.
-            Some(system) if is_system_file(system.name()) && is_system_file(recorded) => {
-                Ok((system, recording.spec.seed))
-            }
-            Some(_) => Err(CliError::Usage(format!(
-                "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
-                self.scenario_args.scenario
-            ))),
-            None => Ok((recorded_system(recorded)?, recording.spec.seed)),
+        let seed = recording.spec.seed;
+        let Some(selected) = self.system_arg.selected()? else {
+            return Ok((recorded_system(recorded)?, seed));
+        };
+
+        // A system file may have moved, so any path is accepted for it.
+        let are_system_files = is_system_file(selected.name()) && is_system_file(recorded);
+        if selected.name() == recorded || are_system_files {
+            return Ok((selected, seed));
         }
+        Err(CliError::Usage(format!(
+            "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
+            self.scenario_args.scenario
+        )))
     }
 
     /// Returns the failure to preserve, or `None` if no check fails.

@@ -465,16 +465,13 @@ fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: 
     // The command may now start another file, or the program may have read files that are not known. Repeating one
     // logged seed reveals both.
     let logged = log.entries.values().find_map(SeedEntry::outcome)?;
-    let rerun = match generator.generate(logged.seed) {
-        Ok(spec) => execute(&spec, system, options).ok(),
-        Err(_) => None,
-    };
-    let rerun = match rerun {
-        Some(run) if run.outcome.digest == logged.digest => run,
-        _ => return Some(format!("seed {} no longer gives the same run", logged.seed)),
+    let spec = generator.generate(logged.seed).ok();
+    let rerun = spec.and_then(|spec| execute(&spec, system, options).ok());
+    let Some(identical_run) = rerun.filter(|run| run.outcome.digest == logged.digest) else {
+        return Some(format!("seed {} no longer gives the same run", logged.seed));
     };
 
-    let changes = log.inputs.compare(&(&rerun.inputs).into());
+    let changes = log.inputs.compare(&(&identical_run.inputs).into());
     if !changes.has_system_changed {
         return None;
     }

@@ -55,23 +55,10 @@ impl MergeArgs {
         }
         merge.log.headers = merge.headers();
 
-        let missing_shards = merge.missing_shards();
-        // In an unbounded sweep, the number of seeds in a missing shard is unknown, so the shard counts as one seed.
-        let is_unbounded = merge.log.headers.iter().all(|header| header.is_unbounded);
-        let seeds_in_missing_shards = if is_unbounded {
-            missing_shards.len() as u64
-        } else {
-            missing_shards
-                .iter()
-                .map(|(_, seeds)| seeds.end - seeds.start)
-                .fold(0, u64::saturating_add)
-        };
-
-        // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing. Report at least as
-        // many missing seeds as there are unreadable lines.
-        let missing_seeds = merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards);
-        let status = self.report(&merge.log, missing_seeds.max(unreadable_lines), terminal)?;
-        for (shard, seeds) in missing_shards {
+        // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing.
+        let missing_seeds = count_missing_seeds(&merge).max(unreadable_lines);
+        let status = self.report(&merge.log, missing_seeds, terminal)?;
+        for (shard, seeds) in merge.missing_shards() {
             warn(&format!("missing: shard {shard}, seeds {seeds:?}"));
         }
 
@@ -129,6 +116,22 @@ fn format_merged_log(merge: &LogMerger) -> String {
         add_line(line);
     }
     text
+}
+
+/// Counts the seeds that are missing from the merged logs, and those of the shards that have no log.
+fn count_missing_seeds(merge: &LogMerger) -> u64 {
+    let missing_shards = merge.missing_shards();
+    // In an unbounded sweep, the number of seeds in a missing shard is unknown, so the shard counts as one seed.
+    let is_unbounded = merge.log.headers.iter().all(|header| header.is_unbounded);
+    let seeds_in_missing_shards = if is_unbounded {
+        missing_shards.len() as u64
+    } else {
+        missing_shards
+            .iter()
+            .map(|(_, seeds)| seeds.end - seeds.start)
+            .fold(0, u64::saturating_add)
+    };
+    merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards)
 }
 
 /// Reads one log into `merge` and warns about damaged lines. Returns the number of unreadable lines.

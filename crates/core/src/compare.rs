@@ -246,14 +246,7 @@ fn first_difference(
     runs: &[CompletedRun],
     predicate: impl Fn(u32, &[CompletionStatus]) -> bool,
 ) -> Option<OperationDifference> {
-    let mut by_id: BTreeMap<u32, Vec<(&CompletedRun, &Operation)>> = BTreeMap::new();
-    for run in runs {
-        for operation in &run.history.operations {
-            by_id.entry(operation.id).or_default().push((run, operation));
-        }
-    }
-
-    for (id, results) in by_id {
+    for (id, results) in operations_by_id(runs) {
         // A run that never invoked the operation ended early, which is not a difference between the systems.
         if results.len() != runs.len() {
             continue;
@@ -281,6 +274,17 @@ fn first_difference(
         }
     }
     None
+}
+
+/// Groups the operations of all `runs` by ID, each with its run.
+fn operations_by_id(runs: &[CompletedRun]) -> BTreeMap<u32, Vec<(&CompletedRun, &Operation)>> {
+    let mut by_id: BTreeMap<u32, Vec<(&CompletedRun, &Operation)>> = BTreeMap::new();
+    for run in runs {
+        for operation in &run.history.operations {
+            by_id.entry(operation.id).or_default().push((run, operation));
+        }
+    }
+    by_id
 }
 
 fn have_same_result(a: &Operation, b: &Operation) -> bool {
@@ -449,17 +453,16 @@ fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Opt
     let fraction = in_time as f64 / offered as f64;
     let measured = format!("{in_time} of {offered} offered ({:.1} %)", fraction * 100.0);
 
+    let describe = |relation: &str, limit: f64| {
+        format!(
+            "{system} was expected to serve {relation} {:.1} % of the operations at {site} in time while faults \
+             were active, but served {measured}",
+            limit * 100.0
+        )
+    };
     match (bound.at_least, bound.at_most) {
-        (Some(min), _) if fraction < min => Some(format!(
-            "{system} was expected to serve at least {:.1} % of the operations at {site} in time while faults \
-             were active, but served {measured}",
-            min * 100.0
-        )),
-        (_, Some(max)) if fraction > max => Some(format!(
-            "{system} was expected to serve at most {:.1} % of the operations at {site} in time while faults \
-             were active, but served {measured}",
-            max * 100.0
-        )),
+        (Some(min), _) if fraction < min => Some(describe("at least", min)),
+        (_, Some(max)) if fraction > max => Some(describe("at most", max)),
         _ => None,
     }
 }

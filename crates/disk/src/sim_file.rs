@@ -198,6 +198,16 @@ impl SurvivalRules {
         let random = keyed_random(self.torn?, GARBAGE_KEY);
         random.is_multiple_of(2).then_some(random)
     }
+
+    /// Returns `true` if `offset` is in a block that the file has gained, and that must therefore have survived. In
+    /// ordered mode, appended blocks reach the disk before the length that includes them.
+    fn is_written_before_length(&self, offset: u64, old_length: u64, surviving_length: Option<u64>) -> bool {
+        let Some(surviving_length) = surviving_length else {
+            return false;
+        };
+        let appended_blocks = old_length.next_multiple_of(PAGE_SIZE)..surviving_length;
+        self.durable_up_to.is_ordered && appended_blocks.contains(&offset)
+    }
 }
 
 impl SimFile {
@@ -509,10 +519,6 @@ impl SimFile {
         let old_length = write.change.length;
         // This is `None` if the write's effect on the file's length is lost entirely.
         let new_length = rules.surviving_length(write);
-        let appended_blocks = match new_length {
-            Some(new_length) => old_length.next_multiple_of(PAGE_SIZE)..new_length,
-            None => Range::default(),
-        };
 
         let end_survives = rules.keeps_length(write) || range.end <= rules.synced_length;
         let mut all_sectors_survive = true;
@@ -520,9 +526,7 @@ impl SimFile {
             let start = range.start.max(sector * SECTOR_SIZE);
             let end = range.end.min((sector + 1) * SECTOR_SIZE);
 
-            // In ordered mode, appended blocks reach the disk before the length that includes them.
-            let was_written_before_length = rules.durable_up_to.is_ordered && appended_blocks.contains(&start);
-            if was_written_before_length || rules.keeps_sector(write, sector) {
+            if rules.is_written_before_length(start, old_length, new_length) || rules.keeps_sector(write, sector) {
                 let part = (start - range.start) as usize..(end - range.start) as usize;
                 self.content.write(start, &write.bytes[part]);
                 continue;

@@ -547,12 +547,7 @@ impl SimFileSystem {
     ) -> Result<(), Errno> {
         self.check_writable()?;
         let id = self.lookup(from_dir, from_name)?;
-        let replaced = match self.lookup(to_dir, to_name) {
-            Ok(replaced) => Some(replaced),
-            // Only an exchange needs an existing target. The target's directory must not have been removed.
-            Err(Errno::ENOENT) if mode == RenameMode::Replace && self.inode(to_dir)?.link_count > 0 => None,
-            Err(error) => return Err(error),
-        };
+        let replaced = self.rename_target(to_dir, to_name, mode)?;
         if replaced == Some(id) {
             return Ok(());
         }
@@ -563,24 +558,43 @@ impl SimFileSystem {
             return Ok(());
         }
 
-        let kind = match self.inode(id)?.kind {
-            InodeKind::Directory(_) => EntryKind::Directory,
-            _ => EntryKind::File,
-        };
         if let Some(replaced) = replaced {
-            self.check_removable(replaced, kind)?;
-
-            // ext4 writes the new content before it journals the rename.
-            let now = self.now;
-            if self.crash_model == CrashModel::Ext4
-                && let Ok(file) = self.file(id)
-            {
-                file.bind_to_journal(now);
-            }
+            self.prepare_replacement(id, replaced)?;
         }
 
         self.set_entry(from_dir, from_name, None);
         self.set_entry(to_dir, to_name, Some(id));
+        Ok(())
+    }
+
+    /// Returns the inode at the destination of a rename, or `None` if the name is free and the rename may create it.
+    fn rename_target(&mut self, dir: InodeId, name: &[u8], mode: RenameMode) -> Result<Option<InodeId>, Errno> {
+        match self.lookup(dir, name) {
+            Ok(target) => Ok(Some(target)),
+            // Only an exchange needs an existing target.
+            Err(Errno::ENOENT) if mode == RenameMode::Replace => {
+                let is_dir_removed = self.inode(dir)?.link_count == 0;
+                if is_dir_removed { Err(Errno::ENOENT) } else { Ok(None) }
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Checks that a rename may put `id` in the place of `replaced`, and orders its contents before that rename.
+    fn prepare_replacement(&mut self, id: InodeId, replaced: InodeId) -> Result<(), Errno> {
+        let kind = match self.inode(id)?.kind {
+            InodeKind::Directory(_) => EntryKind::Directory,
+            _ => EntryKind::File,
+        };
+        self.check_removable(replaced, kind)?;
+
+        // ext4 writes the new content before it journals the rename.
+        let now = self.now;
+        if self.crash_model == CrashModel::Ext4
+            && let Ok(file) = self.file(id)
+        {
+            file.bind_to_journal(now);
+        }
         Ok(())
     }
 

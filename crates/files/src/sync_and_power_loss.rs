@@ -298,39 +298,15 @@ impl SimFileSystem {
     /// remains, and all open files are closed. If torn writes are enabled, `seed` selects which unsynced data also
     /// survives.
     pub fn lose_power(&mut self, seed: u64) -> LostChanges {
-        let torn = self.faults.torn.then_some(seed);
-        let mut durable_up_to = self.durable_horizon();
-        if let Some(seed) = torn
-            && self.crash_model == CrashModel::Ext4
-        {
-            durable_up_to = durable_up_to.with_torn_journal(seed, self.now);
-        }
+        let torn_seed = self.faults.torn.then_some(seed);
+        let durable_up_to = if self.faults.torn && self.crash_model == CrashModel::Ext4 {
+            self.durable_horizon().with_torn_journal(seed, self.now)
+        } else {
+            self.durable_horizon()
+        };
 
         let old_paths = self.paths();
-        let mut lost = LostChanges::default();
-        let mut lost_data = BTreeMap::new();
-        for (id, node) in &mut self.inodes {
-            if !node.is_reachable() {
-                continue;
-            }
-            match &mut node.kind {
-                InodeKind::File(file) => {
-                    let data = file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)));
-                    lost.writes += data.changes;
-                    if data.changes > 0 {
-                        lost_data.insert(*id, data);
-                    }
-                }
-                InodeKind::Directory(dir) => lost.dir_entries += dir.lose_power(&durable_up_to, torn),
-                _ => {}
-            }
-
-            // No open file or unsynced change remains. The links are counted again below.
-            node.link_count = 0;
-            node.subdir_count = 0;
-            node.undo_count = 0;
-            node.lookup_count = 0;
-        }
+        let (lost_data, lost_dir_entries) = self.revert_inodes(&durable_up_to, torn_seed);
 
         self.rebuild_link_counts();
         self.started_syncs.clear();
@@ -339,9 +315,44 @@ impl SimFileSystem {
         self.journal_committed = self.now;
 
         LostChanges {
+            writes: lost_data.values().map(|data| data.changes).sum(),
+            dir_entries: lost_dir_entries,
             descriptions: describe_losses(lost_data, &old_paths, &self.paths()),
-            ..lost
         }
+    }
+
+    /// Reverts each reachable inode to what survives a power loss, and clears its reference counts. Returns the data
+    /// that files have lost, and the number of lost changes to directory entries.
+    fn revert_inodes(
+        &mut self,
+        durable_up_to: &DurableHorizon,
+        torn_seed: Option<u64>,
+    ) -> (BTreeMap<InodeId, LostData>, u64) {
+        let mut lost_dir_entries = 0;
+        let mut lost_data = BTreeMap::new();
+        for (id, node) in &mut self.inodes {
+            if !node.is_reachable() {
+                continue;
+            }
+            match &mut node.kind {
+                InodeKind::File(file) => {
+                    let file_seed = torn_seed.map(|seed| keyed_random(seed, *id));
+                    let data = file.lose_power(durable_up_to, file_seed);
+                    if data.changes > 0 {
+                        lost_data.insert(*id, data);
+                    }
+                }
+                InodeKind::Directory(dir) => lost_dir_entries += dir.lose_power(durable_up_to, torn_seed),
+                _ => {}
+            }
+
+            // No open file or unsynced change remains. The caller counts the links again.
+            node.link_count = 0;
+            node.subdir_count = 0;
+            node.undo_count = 0;
+            node.lookup_count = 0;
+        }
+        (lost_data, lost_dir_entries)
     }
 
     /// Erases all files and directories, including durable ones. A mounted disk must be remounted afterwards.
@@ -365,21 +376,21 @@ impl SimFileSystem {
             };
             let names: Vec<_> = dir.entries().map(|(name, id)| (name.clone(), id)).collect();
             for (name, id) in names {
-                let is_new = visited.insert(id);
+                let is_first_link = visited.insert(id);
                 let node = self.linked_inode(id);
-                let InodeKind::Directory(subdir) = &mut node.kind else {
-                    node.link_count += 1;
-                    continue;
-                };
-
-                if is_new {
-                    subdir.parent = parent;
-                    node.link_count += 1;
-                    self.linked_inode(parent).subdir_count += 1;
-                    pending.push(id);
-                } else if let Ok(dir) = self.directory(parent) {
+                match &mut node.kind {
+                    InodeKind::Directory(subdir) if is_first_link => {
+                        subdir.parent = parent;
+                        node.link_count += 1;
+                        self.linked_inode(parent).subdir_count += 1;
+                        pending.push(id);
+                    }
                     // A moved directory may now have two entries. Keep the first one found.
-                    dir.remove_duplicate(&name);
+                    InodeKind::Directory(_) => {
+                        let parent_dir = self.directory(parent).expect("its entries were just listed");
+                        parent_dir.remove_duplicate(&name);
+                    }
+                    _ => node.link_count += 1,
                 }
             }
         }

@@ -105,8 +105,8 @@ struct ReferenceFs {
     content_changes: Vec<(DiskTime, InodeId, Step)>,
     synced: Vec<(DiskTime, InodeId)>,
     synced_dirs: Vec<(DiskTime, usize)>,
-    /// The renames that replaced an existing file.
-    replaced: Vec<(DiskTime, InodeId)>,
+    /// The files that a rename has put in the place of another, each with the time of that rename.
+    replacements: Vec<(DiskTime, InodeId)>,
     touched: BTreeMap<InodeId, DiskTime>,
 }
 
@@ -187,7 +187,7 @@ impl ReferenceFs {
         let is_journalled = !matches!(step, Step::Write(..)) && changed_at <= journalled_until;
         // A file that replaces another is written before the rename is journalled.
         let is_flushed_by_rename = self
-            .replaced
+            .replacements
             .iter()
             .any(|(renamed_at, file)| *file == id && changed_at < *renamed_at && *renamed_at <= journalled_until);
 
@@ -263,8 +263,7 @@ impl Lockstep {
         }
 
         if let Some(replaced) = replaced {
-            // The model logs the file that replaces the other, because ext4 flushes its contents.
-            self.reference.replaced.push((self.reference.now, id));
+            self.reference.replacements.push((self.reference.now, id));
             self.reference.touch(*replaced);
         }
         self.record_unlink(from, id);
@@ -527,14 +526,8 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
     assert_eq!(replace(CrashModel::Posix, after_commit), b"old");
 }
 
-#[test]
-fn disk_faults_affect_file_operations() {
-    const FILL: u8 = 7;
-
-    let mut files = SimFileSystem::new(CrashModel::Ext4, MIB);
-    let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
-    files.write(id, 0, &[FILL; 4096]).unwrap();
-
+/// Asserts how writes and syncs of the one-page file `id` fare under each fault. Only its first byte changes.
+fn assert_faults_fail_three_writes_and_a_sync(files: &mut SimFileSystem, id: InodeId) {
     let fault_id = 3;
     let second_operation = 2;
     files.set_faults(DiskFaults {
@@ -559,6 +552,29 @@ fn disk_faults_affect_file_operations() {
     });
     assert_eq!(files.write(id, 0, b"x"), Err(Errno::EIO));
     assert_eq!(files.sync_data(id), Err(Errno::EIO));
+}
+
+/// Asserts that a corrupted read flips one bit. The one-page file `id` consists of `fill` after its first byte.
+fn assert_corrupted_read_flips_one_bit(files: &mut SimFileSystem, id: InodeId, fill: u8) {
+    files.set_faults(DiskFaults {
+        corrupt_ppm: 1_000_000,
+        ..DiskFaults::default()
+    });
+    let mut bytes = Vec::new();
+    files.read(id, 1, 4095, &mut bytes).unwrap();
+    let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ fill).count_ones()).sum();
+    assert_eq!(flipped_bits, 1);
+}
+
+#[test]
+fn disk_faults_affect_file_operations() {
+    const FILL: u8 = 7;
+
+    let mut files = SimFileSystem::new(CrashModel::Ext4, MIB);
+    let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+    files.write(id, 0, &[FILL; 4096]).unwrap();
+
+    assert_faults_fail_three_writes_and_a_sync(&mut files, id);
 
     files.set_faults(DiskFaults {
         loses_syncs: true,
@@ -566,17 +582,8 @@ fn disk_faults_affect_file_operations() {
     });
     assert_eq!(files.sync(id), Ok(()));
 
-    // Every read flips one bit. Skip the first byte, which is now `x`.
-    files.set_faults(DiskFaults {
-        corrupt_ppm: 1_000_000,
-        ..DiskFaults::default()
-    });
-    let mut bytes = Vec::new();
-    files.read(id, 1, 4095, &mut bytes).unwrap();
-    let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ FILL).count_ones()).sum();
-    assert_eq!(flipped_bits, 1);
+    assert_corrupted_read_flips_one_bit(&mut files, id, FILL);
 
-    // Three writes and a sync have failed, and one read was corrupted.
     let failures = files.counts().failures;
     assert_eq!(failures, 5, "every failed or corrupted operation should be counted");
 

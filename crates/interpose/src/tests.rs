@@ -63,31 +63,7 @@ fn clocks_follow_runtime_or_set_time() {
         .start_paused(true)
         .build()
         .unwrap();
-    runtime.block_on(async {
-        assert_eq!(
-            start.elapsed(),
-            Duration::from_secs(5),
-            "a runtime should start at the time of its creation"
-        );
-
-        tokio::time::sleep(Duration::from_secs(3600)).await;
-        assert_eq!(start.elapsed(), Duration::from_secs(3605));
-        assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
-
-        // Inside a runtime, the time that is set is ignored, and only the skew applies.
-        let skew_ns = -2_000_000_000;
-        set_simulated_time(Duration::from_secs(5), skew_ns);
-        assert_eq!(
-            date.elapsed().unwrap(),
-            Duration::from_secs(3603),
-            "the skew should affect the wall clock"
-        );
-        assert_eq!(
-            start.elapsed(),
-            Duration::from_secs(3605),
-            "the skew should not affect the monotonic clock"
-        );
-    });
+    runtime.block_on(assert_clocks_follow_runtime(start, date));
 
     drop(simulation);
     let real = Instant::now();
@@ -95,6 +71,33 @@ fn clocks_follow_runtime_or_set_time() {
     assert!(
         real.elapsed() >= Duration::from_millis(2),
         "real time should resume after the simulation"
+    );
+}
+
+/// Checks the clocks in a paused runtime that was created five seconds after the readings `start` and `date`.
+async fn assert_clocks_follow_runtime(start: Instant, date: SystemTime) {
+    assert_eq!(
+        start.elapsed(),
+        Duration::from_secs(5),
+        "a runtime should start at the time of its creation"
+    );
+
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    assert_eq!(start.elapsed(), Duration::from_secs(3605));
+    assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
+
+    // Inside a runtime, the time that is set is ignored, and only the skew applies.
+    let skew_ns = -2_000_000_000;
+    set_simulated_time(Duration::from_secs(5), skew_ns);
+    assert_eq!(
+        date.elapsed().unwrap(),
+        Duration::from_secs(3603),
+        "the skew should affect the wall clock"
+    );
+    assert_eq!(
+        start.elapsed(),
+        Duration::from_secs(3605),
+        "the skew should not affect the monotonic clock"
     );
 }
 

@@ -76,24 +76,25 @@ pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -
 /// lines, preceded by the [`error_line`] if that came earlier.
 pub fn last_lines(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
-    if let Some(start) = lines.iter().rposition(|line| has_stack_trace(line)) {
-        let trace = &lines[start..];
-        // Quote the start of a trace, unless it is Python's. Python prints the innermost frame and the exception last,
-        // and goes on running after some tracebacks.
-        if trace[0] != PYTHON_TRACEBACK {
-            return trace[..trace.len().min(REPORTED_LINES)].join("\n");
-        }
+
+    // Python prints the innermost frame and the exception last, and goes on running after some tracebacks.
+    let trace_start = lines.iter().rposition(|line| has_stack_trace(line));
+    if let Some(start) = trace_start
+        && lines[start] != PYTHON_TRACEBACK
+    {
+        let end = lines.len().min(start + REPORTED_LINES);
+        return lines[start..end].join("\n");
     }
 
-    let last = &lines[lines.len().saturating_sub(REPORTED_LINES)..];
+    let tail = &lines[lines.len().saturating_sub(REPORTED_LINES)..];
     let cause = if ends_with_traceback(&lines) {
         Some(PYTHON_TRACEBACK)
     } else {
         error_line(output)
     };
     match cause {
-        Some(error) if !last.contains(&error) => format!("{error}\n...\n{}", last.join("\n")),
-        _ => last.join("\n"),
+        Some(cause) if !tail.contains(&cause) => format!("{cause}\n...\n{}", tail.join("\n")),
+        _ => tail.join("\n"),
     }
 }
 

@@ -90,18 +90,24 @@ impl FixedPaths {
             return ProgramLocation::in_own_dir(fixed_prefix.join("bin").join(name));
         }
 
-        // A link to the program's directory normally comes first in `$PATH`. For a system directory, that would change
-        // the paths of its scripts. The link then leads to the program that a wrapper such as `env` runs, or nowhere.
-        let is_system_dir = SYSTEM_PATH.split(':').any(|system| dir == Path::new(system));
-        let searched_dir = if is_system_dir {
-            wrapped_program_dir(args).unwrap_or_else(|| "/dev/null".into())
-        } else {
-            dir.clone()
-        };
+        let first_in_path = self.link(&format!("{index}/path"), &Self::first_searched_dir(&dir, args));
+        let fixed_dir = self.link(&format!("{index}/bin"), &dir);
+        ProgramLocation {
+            program: fixed_dir.join(name),
+            first_in_path,
+        }
+    }
 
-        let first_in_path = self.link(&format!("{index}/path"), &searched_dir);
-        let program = self.link(&format!("{index}/bin"), &dir).join(name);
-        ProgramLocation { program, first_in_path }
+    /// Returns the real directory behind the first entry of `$PATH`, which is normally the program's own.
+    fn first_searched_dir(program_dir: &Path, args: &[String]) -> PathBuf {
+        let is_system_dir = SYSTEM_PATH.split(':').any(|system| program_dir == Path::new(system));
+        if !is_system_dir {
+            return program_dir.to_owned();
+        }
+
+        // A link to a system directory would change the paths of its scripts. Lead instead to the program that a
+        // wrapper such as `env` runs, or nowhere.
+        wrapped_program_dir(args).unwrap_or_else(|| "/dev/null".into())
     }
 }
 

@@ -14,6 +14,31 @@ const BURST_COMPRESSIONS: [u64; 3] = [u64::MAX, 16, 4];
 /// The interval between the bursts that use the cold keys.
 pub(super) const COLD_INTERVAL: u32 = 4;
 
+/// Yields each number below `count` once per round, in a new random order each round.
+#[derive(Clone)]
+struct ShuffledCycle {
+    count: u32,
+    rest_of_round: Vec<u32>,
+}
+
+impl ShuffledCycle {
+    fn new(count: u32) -> ShuffledCycle {
+        ShuffledCycle {
+            count,
+            rest_of_round: Vec::new(),
+        }
+    }
+
+    /// Returns the next number, or `None` if `count` is zero.
+    fn draw(&mut self, stream: &mut impl Rng) -> Option<u32> {
+        if self.rest_of_round.is_empty() {
+            self.rest_of_round.extend(0..self.count);
+            self.rest_of_round.shuffle(stream);
+        }
+        self.rest_of_round.pop()
+    }
+}
+
 /// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
 ///
 /// Operations are spread evenly, with jitter within each time slot. Clients take turns, in a new random order each
@@ -34,22 +59,15 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
     let operations = u64::from(workload.operations);
     let slot_start = |index: u64| start_us + window_us * index / operations;
 
-    let mut turns: Vec<u32> = Vec::new();
-    let mut remaining_keys: Vec<Vec<u32>> = vec![Vec::new(); clients as usize];
+    let hot_keys = workload.keys - workload.clients.cold_keys;
+    let mut turns = ShuffledCycle::new(clients);
+    let mut keys_by_client = vec![ShuffledCycle::new(hot_keys); clients as usize];
+
     let mut script = Vec::with_capacity(workload.operations as usize);
     for index in 0..workload.operations {
-        if turns.is_empty() {
-            turns = (0..clients).collect();
-            turns.shuffle(&mut stream);
-        }
-        let client = turns.pop().expect("there is at least one client");
-
-        let keys = &mut remaining_keys[client as usize];
-        if keys.is_empty() {
-            keys.extend(0..workload.keys - workload.clients.cold_keys);
-            keys.shuffle(&mut stream);
-        }
-        let key = Key(keys.pop().expect("there is at least one key"));
+        let client = turns.draw(&mut stream).expect("there is at least one client");
+        let keys = &mut keys_by_client[client as usize];
+        let key = Key(keys.draw(&mut stream).expect("there is at least one key"));
 
         let from_us = slot_start(u64::from(index));
         let to_us = slot_start(u64::from(index) + 1);
@@ -335,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn script_is_ordered_unique_and_fair() {
+    fn script_is_ordered_and_writes_unique_values() {
         let script = generate_script(&WORKLOAD, &CLIENT_SITES, END_MS, SEED);
 
         assert_eq!(script.len(), WORKLOAD.operations as usize);
@@ -346,6 +364,11 @@ mod tests {
         let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
         assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
         assert!(!values.contains(&0));
+    }
+
+    #[test]
+    fn clients_share_the_script_fairly_and_use_all_keys() {
+        let script = generate_script(&WORKLOAD, &CLIENT_SITES, END_MS, SEED);
 
         let mut by_client: BTreeMap<u32, Vec<&ScriptedOp>> = BTreeMap::new();
         for op in &script {
@@ -485,15 +508,22 @@ mod tests {
             let current = store.entry(key).or_default();
             let before_burst = *current;
             for write in burst.iter().map(|op| op.op).filter(Op::is_write) {
-                match write {
-                    Op::Cas { expected, .. } if expected != before_burst => panic!("{write} cannot succeed"),
-                    Op::Cas { expected, .. } if expected != *current => lost_races += 1,
-                    _ => *current = write.written_value(),
+                if let Op::Cas { expected, .. } = write {
+                    assert_eq!(expected, before_burst, "{write} cannot succeed");
+                    if expected != *current {
+                        lost_races += 1;
+                        continue;
+                    }
                 }
+                *current = write.written_value();
             }
         }
         assert!(lost_races > 0);
+    }
 
+    #[test]
+    fn largest_group_of_simultaneous_operations_is_a_whole_burst() {
+        let script = script_with_behaviour();
         let most_simultaneous = script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max();
         assert_eq!(most_simultaneous, Some(BURST_SIZE as usize));
     }

@@ -11,6 +11,15 @@ use std::time::SystemTime;
 /// The XXH128 hash of each file, by path.
 pub type FileHashes = BTreeMap<String, Digest>;
 
+/// The paths of the files in which a recorded run and its replay differ.
+#[derive(Default)]
+struct FileDifferences<'a> {
+    changed: Vec<&'a String>,
+    only_recorded: Vec<&'a String>,
+    only_replayed: Vec<&'a String>,
+    has_program_changed: bool,
+}
+
 /// [`ProgramInputs`] with the hash of each file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -74,29 +83,17 @@ impl RecordedInputs {
 
     /// Compares these inputs with those of a replay. A file is identified by its name, so it may have moved.
     pub fn compare(&self, replayed: &RecordedInputs) -> InputChanges {
+        let files = self.compare_files(replayed);
+
         let mut descriptions = Vec::new();
-        let mut has_system_changed = false;
-        let mut only_recorded = Vec::new();
-        let mut only_replayed: Vec<&String> = replayed.files_missing_from(self).map(|(path, _)| path).collect();
-
-        // A recorded file that the replay lacks has changed if the replay read another of that name, or if it now
-        // differs on disk. The files that remain in the two lists were read by only one of the runs.
-        for (path, hash) in self.files_missing_from(replayed) {
-            let counterpart = take_counterpart(&mut only_replayed, path);
-            if counterpart.is_some() || differs_on_disk(path, *hash) {
-                let current = counterpart.unwrap_or(path);
-                descriptions.push(format!("{current} differs from the recorded file"));
-                has_system_changed |= self.programs.contains_key(path);
-            } else {
-                only_recorded.push(path);
-            }
+        for path in files.changed {
+            descriptions.push(format!("{path} differs from the recorded file"));
         }
-
         descriptions.extend(self.describe_machine_changes(replayed));
-        for path in only_recorded {
+        for path in files.only_recorded {
             descriptions.push(format!("the replay did not read {path}"));
         }
-        for path in only_replayed {
+        for path in files.only_replayed {
             descriptions.push(format!("the recorded run did not read {path}"));
         }
 
@@ -105,8 +102,28 @@ impl RecordedInputs {
         }
         InputChanges {
             descriptions,
-            has_system_changed,
+            has_system_changed: files.has_program_changed,
         }
+    }
+
+    /// Classifies the files that only one run has with that name and contents. A recorded file has changed if the
+    /// replay read another of that name, or if it now differs on disk.
+    fn compare_files<'a>(&'a self, replayed: &'a RecordedInputs) -> FileDifferences<'a> {
+        let mut files = FileDifferences {
+            only_replayed: replayed.files_missing_from(self).map(|(path, _)| path).collect(),
+            ..FileDifferences::default()
+        };
+
+        for (path, hash) in self.files_missing_from(replayed) {
+            let counterpart = take_counterpart(&mut files.only_replayed, path);
+            if counterpart.is_some() || differs_on_disk(path, *hash) {
+                files.changed.push(counterpart.unwrap_or(path));
+                files.has_program_changed |= self.programs.contains_key(path);
+            } else {
+                files.only_recorded.push(path);
+            }
+        }
+        files
     }
 
     fn describe_machine_changes(&self, replayed: &RecordedInputs) -> Vec<String> {

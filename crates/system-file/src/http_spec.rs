@@ -216,7 +216,7 @@ impl HttpSpec {
         placeholders: &Placeholders,
     ) -> ResponseMeaning {
         // A read has no effect, whatever the error.
-        let unknown = if op.is_write() {
+        let unknown_or_refused = if op.is_write() {
             ResponseMeaning::Unknown
         } else {
             ResponseMeaning::Refused
@@ -228,24 +228,20 @@ impl HttpSpec {
                 ResponseMeaning::Mismatch,
             ),
             (self.refused.as_slice(), ResponseMeaning::Refused),
-            (self.unknown.as_slice(), unknown),
+            (self.unknown.as_slice(), unknown_or_refused),
             (template.ok.as_deref().unwrap_or_default(), ResponseMeaning::Success),
         ];
 
-        // Among conditions of the same type, the first match in the order of `lists` wins.
-        let mut status_meaning = None;
-        for (conditions, meaning) in lists {
-            for condition in conditions {
-                if !condition.matches(response, placeholders) {
-                    continue;
-                }
-                match condition {
-                    ResponseCondition::Body(_) => return meaning,
-                    ResponseCondition::Status(_) => status_meaning = status_meaning.or(Some(meaning)),
-                }
-            }
-        }
-        status_meaning.unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
+        let first_match = |has_type: fn(&ResponseCondition) -> bool| {
+            let applies =
+                |condition: &ResponseCondition| has_type(condition) && condition.matches(response, placeholders);
+            let (_, meaning) = lists.iter().find(|(conditions, _)| conditions.iter().any(applies))?;
+            Some(*meaning)
+        };
+
+        first_match(|condition| matches!(condition, ResponseCondition::Body(_)))
+            .or_else(|| first_match(|condition| matches!(condition, ResponseCondition::Status(_))))
+            .unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
     }
 }
 
@@ -282,23 +278,27 @@ impl RequestParts<'_> {
                 .map_err(|error| RequestError::Placeholder { field, error })
         };
 
-        let url = expand("url", self.url)?;
-        let url: Uri = url.parse().map_err(|error| RequestError::InvalidUrl { url, error })?;
+        let url_text = expand("url", self.url)?;
+        let url: Uri = url_text
+            .parse()
+            .map_err(|error| RequestError::InvalidUrl { url: url_text, error })?;
         let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
             return Err(RequestError::NotHttp(url));
         };
-        let method = self.method.to_uppercase();
-        let method: Method = method.parse().map_err(|_| RequestError::InvalidMethod(method))?;
+        let method_name = self.method.to_uppercase();
+        let method: Method = method_name
+            .parse()
+            .map_err(|_| RequestError::InvalidMethod(method_name))?;
         let body = expand("body", self.body)?;
 
-        let mut request = Request::builder()
+        let mut builder = Request::builder()
             .method(method)
             .uri(path.clone())
             .header(HOST, server.as_str());
         if body.trim_start().starts_with(['{', '[']) {
-            request = request.header(CONTENT_TYPE, "application/json");
+            builder = builder.header(CONTENT_TYPE, "application/json");
         }
-        let mut request = request.body(body).map_err(RequestError::UnusableUrl)?;
+        let mut request = builder.body(body).map_err(RequestError::UnusableUrl)?;
 
         for (name, value) in self.headers {
             let (name, value) = parse_header(name, expand("headers", value)?)?;

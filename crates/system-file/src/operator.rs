@@ -115,8 +115,6 @@ impl Operator {
         phase: SetupPhase,
         definitions: Option<&PlaceholderDefinitions>,
     ) -> bool {
-        const ORIGINAL_DISK: u32 = 0;
-
         let definitions = definitions.unwrap_or(&self.spec.definitions);
         let is_before_start = phase == SetupPhase::BeforeStart;
 
@@ -127,15 +125,10 @@ impl Operator {
                 continue;
             }
 
-            // A step for the whole cluster is not repeated on a new disk.
-            let disk = match step.per {
-                SetupScope::Node => disk,
-                SetupScope::Cluster => ORIGINAL_DISK,
-            };
             let task = SetupTask {
                 node,
                 step: index,
-                disk,
+                disk: disk_of_task(step, disk),
             };
             // A successful attempt adds the task to `completed`.
             while !self.completed.borrow().contains(&task) {
@@ -268,5 +261,15 @@ impl Operator {
         } else {
             Err(CommandError::Unsuccessful { exchange })
         }
+    }
+}
+
+/// Returns the disk for which `step` runs once. A step for the whole cluster is not repeated on a new disk.
+fn disk_of_task(step: &CommandSpec, current_disk: u32) -> u32 {
+    const ORIGINAL_DISK: u32 = 0;
+
+    match step.per {
+        SetupScope::Node => current_disk,
+        SetupScope::Cluster => ORIGINAL_DISK,
     }
 }

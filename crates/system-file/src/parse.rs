@@ -94,7 +94,7 @@ impl SystemSpec {
         let mut spec = SystemSpec::parse(file, &text, Some(path))?;
 
         for assignment in assignments {
-            let Some((name, value)) = assignment.split_once('=') else {
+            let Some((parameter, value)) = assignment.split_once('=') else {
                 let problem = format!("`{assignment}` has no value");
                 return Err(SystemFileError::without_location(
                     file,
@@ -102,7 +102,7 @@ impl SystemSpec {
                     "write NAME=VALUE".into(),
                 ));
             };
-            spec.set_parameter(file, name, value)?;
+            spec.set_parameter(file, parameter, value)?;
         }
         Ok(spec)
     }
@@ -302,24 +302,36 @@ impl<'v, 'a> Parser<'v, 'a> {
             .collect()
     }
 
-    /// Parses the `protocol` table, whose `kind` selects the type of its other fields. An adapter's directory is
-    /// relative to `directory`, which is that of the file.
-    fn parse_protocol(&self, directory: Option<&Path>) -> Checked<ClientProtocol> {
+    /// Returns the `protocol` table without its `kind`.
+    fn protocol_settings(&self) -> Value<'a> {
         let table = self.protocol();
-        let settings = entries(Some(table)).filter(|(key, _)| key.get_ref() != "kind");
-        let settings = settings.map(|(key, value)| (key.clone(), value.clone())).collect();
-        let settings = &Spanned::new(table.span(), DeValue::Table(settings));
+        let settings = entries(Some(table))
+            .filter(|(key, _)| key.get_ref() != "kind")
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        Spanned::new(table.span(), DeValue::Table(settings))
+    }
+
+    /// Parses the settings of an adapter, whose working directory is relative to `file_dir`. An embedded file has no
+    /// directory, and neither does its adapter.
+    fn parse_adapter(&self, settings: &Value<'_>, file_dir: Option<&Path>) -> Checked<AdapterConfig> {
+        let mut config: AdapterConfig = self.document.deserialize(settings)?;
+        let relative_dir = config.directory.take().unwrap_or_default();
+        config.directory = file_dir.map(|file_dir| file_dir.join(relative_dir));
+        Ok(config)
+    }
+
+    /// Parses the `protocol` table, whose `kind` selects the type of its other fields. `file_dir` contains the file.
+    fn parse_protocol(&self, file_dir: Option<&Path>) -> Checked<ClientProtocol> {
+        let table = self.protocol();
+        let settings = &self.protocol_settings();
 
         match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
             Some("http") => self.document.deserialize(settings).map(ClientProtocol::Http),
             Some("etcd") => self.document.deserialize(settings).map(ClientProtocol::Etcd),
             Some("nats") => self.document.deserialize(settings).map(ClientProtocol::Nats),
             Some("redis") => self.document.deserialize(settings).map(ClientProtocol::Redis),
-            Some("adapter") => {
-                let config: AdapterConfig = self.document.deserialize(settings)?;
-                let directory = directory.map(|base| base.join(config.directory.clone().unwrap_or_default()));
-                Ok(ClientProtocol::Adapter(AdapterConfig { directory, ..config }))
-            }
+            Some("adapter") => self.parse_adapter(settings, file_dir).map(ClientProtocol::Adapter),
             kind => {
                 let problem = match kind {
                     Some(kind) => format!("unknown protocol `{kind}`"),
@@ -556,11 +568,15 @@ impl<'v, 'a> Parser<'v, 'a> {
                 .document
                 .error(text.span(), "the text contains a NUL character", "remove it"));
         }
-        let Err(error) = placeholders.expand(string) else {
-            return Ok(());
-        };
+        placeholders
+            .expand(string)
+            .map_err(|error| self.placeholder_error(text, &error))?;
+        Ok(())
+    }
 
-        let (problem, help) = match &error {
+    /// Describes an `error` in the placeholders of `text`.
+    fn placeholder_error(&self, text: &Value<'_>, error: &PlaceholderError) -> SystemFileError {
+        let (problem, help) = match error {
             PlaceholderError::Unknown { name, known } => {
                 let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());
                 (format!("unknown placeholder {{{name}}}"), allowed)
@@ -571,11 +587,11 @@ impl<'v, 'a> Parser<'v, 'a> {
 
         // The text may be a file of many lines, so the error points at the placeholder.
         let whole = text.span();
-        let span = match locate_mistake(&self.document.text[text.span()], &error) {
+        let span = match locate_mistake(&self.document.text[text.span()], error) {
             Some(part) => whole.start + part.start..whole.start + part.end,
             None => whole,
         };
-        Err(self.document.error(span, problem, help))
+        self.document.error(span, problem, help)
     }
 
     fn validate_parameters(&self, definitions: &PlaceholderDefinitions) -> Checked {

@@ -70,39 +70,53 @@ fn to_queue_call(operation: &Operation) -> (QueueOp, Option<QueueResponse>) {
 /// A dequeue with an unknown outcome may have removed an item, so one missing item is left unreported for each such
 /// dequeue.
 fn lost_items(history: &History) -> Vec<Violation> {
-    let mut dequeued: BTreeSet<Value> = BTreeSet::new();
-    let mut indeterminate = 0;
-    let mut last_empty = None;
-    for operation in &history.operations {
-        if operation.status == OperationStatus::Fail {
-            continue;
-        }
-        match to_queue_call(operation) {
-            (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => {
-                dequeued.insert(item);
-            }
-            (QueueOp::Dequeue, Some(_)) => last_empty = Some(operation),
-            (QueueOp::Dequeue, None) => indeterminate += 1,
-            (QueueOp::Enqueue(_), _) => {}
-        }
-    }
-    let Some(empty) = last_empty else { return Vec::new() };
+    let dequeues = summarize_dequeues(history);
+    let Some(empty) = dequeues.last_empty else {
+        return Vec::new();
+    };
 
     let mut missing = Vec::new();
     for operation in &history.operations {
         let (QueueOp::Enqueue(item), Some(QueueResponse::Enqueued)) = to_queue_call(operation) else {
             continue;
         };
-        if operation.end < empty.start && !dequeued.contains(&item) {
+        if operation.end < empty.start && !dequeues.items.contains(&item) {
             missing.push((operation, item));
         }
     }
 
     missing
         .into_iter()
-        .skip(indeterminate)
-        .map(|(enqueue, item)| lost_item_violation(enqueue, item, empty, indeterminate))
+        .skip(dequeues.unknown_outcomes)
+        .map(|(enqueue, item)| lost_item_violation(enqueue, item, empty, dequeues.unknown_outcomes))
         .collect()
+}
+
+/// What the dequeues of a history have returned.
+#[derive(Default)]
+struct Dequeues<'a> {
+    items: BTreeSet<Value>,
+    unknown_outcomes: usize,
+    /// The last dequeue that found the queue empty.
+    last_empty: Option<&'a Operation>,
+}
+
+fn summarize_dequeues(history: &History) -> Dequeues<'_> {
+    let mut dequeues = Dequeues::default();
+    for operation in &history.operations {
+        if operation.status == OperationStatus::Fail {
+            continue;
+        }
+        match to_queue_call(operation) {
+            (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => {
+                dequeues.items.insert(item);
+            }
+            (QueueOp::Dequeue, Some(_)) => dequeues.last_empty = Some(operation),
+            (QueueOp::Dequeue, None) => dequeues.unknown_outcomes += 1,
+            (QueueOp::Enqueue(_), _) => {}
+        }
+    }
+    dequeues
 }
 
 /// Reports that `item` was lost between its `enqueue` and the dequeue that found the queue `empty`. `indeterminate` is

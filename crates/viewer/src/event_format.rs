@@ -48,21 +48,32 @@ fn format_segment(segment: TemplateSegment, fields: &Value, trace: &Trace, name_
         TemplateSegment::Field { path, format } => (path, format),
     };
 
-    let field = |path: &str| path.split('.').try_fold(fields, |value, name| value.get(name));
-    let text = match (field(path), format) {
-        (None, _) => None,
-        (Some(Value::String(text)), None) => Some(text.clone()),
-        (Some(value), None) => Some(value.to_string()),
-        (Some(value), Some("nodes")) => HostSet::deserialize(value).ok().map(|set| set.to_string()),
-        (Some(value), Some("command")) => {
-            let request_id = RequestId::deserialize(value).ok();
-            let key = field("key").and_then(|key| Key::deserialize(key).ok());
-            request_id.map(|request_id| name_request(request_id, key))
-        }
-        (Some(value), Some(format)) => value.as_u64().and_then(|number| format_number(number, format, trace)),
-    };
+    format_field(fields, path, format, trace, name_request).unwrap_or_else(|| format!("?{path}"))
+}
 
-    text.unwrap_or_else(|| format!("?{path}"))
+/// Formats the field at the dotted `path`. Returns `None` if it is missing, or `format` does not apply to it.
+fn format_field(
+    fields: &Value,
+    path: &str,
+    format: Option<&str>,
+    trace: &Trace,
+    name_request: &NameRequest,
+) -> Option<String> {
+    let value = path.split('.').try_fold(fields, |parent, name| parent.get(name))?;
+
+    match format {
+        None => match value {
+            Value::String(text) => Some(text.clone()),
+            other => Some(other.to_string()),
+        },
+        Some("nodes") => Some(HostSet::deserialize(value).ok()?.to_string()),
+        Some("command") => {
+            let request_id = RequestId::deserialize(value).ok()?;
+            let key = fields.get("key").and_then(|key| Key::deserialize(key).ok());
+            Some(name_request(request_id, key))
+        }
+        Some(number_format) => format_number(value.as_u64()?, number_format, trace),
+    }
 }
 
 /// Formats a numeric field, or returns `None` if `format` is unknown.

@@ -23,7 +23,11 @@ pub fn shell_quote(word: &str) -> String {
 /// Outside quotes, a backslash escapes only a space or a quote, and is otherwise this platform's path separator. A command
 /// that was written on Windows therefore works on every platform.
 pub fn split_command(command: &str) -> Option<Vec<String>> {
-    // Rewrite the path separators as POSIX escapes, and leave the splitting to `shlex`.
+    shlex::split(&escape_path_separators(command))
+}
+
+/// Rewrites each backslash that separates a path as this platform's separator, escaped for a POSIX shell.
+fn escape_path_separators(command: &str) -> String {
     let mut posix = String::new();
     let mut open_quote = None;
     let mut characters = command.chars().peekable();
@@ -37,20 +41,25 @@ pub fn split_command(command: &str) -> Option<Vec<String>> {
         }
 
         posix.push(character);
-        match (character, open_quote) {
+        let starts_escape = character == '\\' && open_quote != Some('\'');
+        if !starts_escape {
+            open_quote = open_quote_after(character, open_quote);
+        } else if let Some(escaped) = characters.next() {
             // An escaped character is copied at once, so that it cannot open or close a quote.
-            ('\\', None | Some('"')) => {
-                if let Some(escaped) = characters.next() {
-                    posix.push(escaped);
-                }
-            }
-            ('"' | '\'', None) => open_quote = Some(character),
-            (_, Some(quote)) if character == quote => open_quote = None,
-            _ => {}
+            posix.push(escaped);
         }
     }
 
-    shlex::split(&posix)
+    posix
+}
+
+/// Returns the quote that is open after the unescaped `character`.
+fn open_quote_after(character: char, open_quote: Option<char>) -> Option<char> {
+    match open_quote {
+        None if matches!(character, '"' | '\'') => Some(character),
+        Some(quote) if character == quote => None,
+        unchanged => unchanged,
+    }
 }
 
 #[cfg(test)]

@@ -225,22 +225,19 @@ mod tests {
         let text = "one two three four five ".repeat(20);
         let wrapped = wrap_with_prefix(&format!("{:PREFIX_WIDTH$}", "name"), &text, PREFIX_WIDTH);
         let lines: Vec<_> = wrapped.lines().collect();
-        let (last, full) = lines.split_last().unwrap();
+        let (last_line, full_lines) = lines.split_last().unwrap();
 
         // The longest word has five letters. A line that is more than five columns short of the limit was therefore
         // wrapped too early.
-        assert!(
-            full.iter()
-                .all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())),
-            "{wrapped}"
-        );
-        assert!(last.len() <= LINE_WIDTH, "{wrapped}");
-        assert!(
-            lines[1..]
-                .iter()
-                .all(|line| line.starts_with(&" ".repeat(PREFIX_WIDTH))),
-            "{wrapped}"
-        );
+        for line in full_lines {
+            assert!((LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len()), "{wrapped}");
+        }
+        assert!(last_line.len() <= LINE_WIDTH, "{wrapped}");
+
+        let indentation = " ".repeat(PREFIX_WIDTH);
+        for line in &lines[1..] {
+            assert!(line.starts_with(&indentation), "{wrapped}");
+        }
 
         let words_after_prefix: Vec<_> = wrapped.split_whitespace().skip(1).collect();
         assert_eq!(words_after_prefix.join(" "), text.trim());

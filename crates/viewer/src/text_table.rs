@@ -84,17 +84,16 @@ fn format_cell_line(
 ) -> String {
     let text = cell.lines.get(line_index).map_or("", String::as_str);
     let length = text.chars().count();
-    let (before, after) = match column {
-        Column::Left => (0, content_width - length + GAP),
-        Column::Right => (content_width - length, GAP),
-        Column::Fixed(width) => (0, width.saturating_sub(length).max(1)),
-    };
-
     let painted = match cell.highlight {
         Some(highlight) if !text.is_empty() => style.paint(highlight, text),
         _ => text.to_owned(),
     };
-    format!("{:before$}{painted}{:after$}", "", "")
+
+    match column {
+        Column::Left => painted + &" ".repeat(content_width - length + GAP),
+        Column::Right => " ".repeat(content_width - length) + &painted + &" ".repeat(GAP),
+        Column::Fixed(width) => painted + &" ".repeat(width.saturating_sub(length).max(1)),
+    }
 }
 
 #[cfg(test)]

@@ -17,9 +17,26 @@ const OVERLOAD_PERCENT: u32 = 25;
 /// Replaces the violations and unmet expectations that `delay` can explain with reasons why the run is inconclusive.
 /// `lease` is the duration of a lease or lock session.
 pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingDelay, lease: Duration) {
+    let reasons = if run.outcome.violations.is_empty() {
+        excuse_unmet_expectation(run, delay).into_iter().collect()
+    } else {
+        take_excused_violations(run, delay, lease)
+    };
+
+    for reason in reasons {
+        run.add_inconclusive_reason(reason);
+        run.outcome.overloaded = true;
+    }
+}
+
+/// Removes the violations that `delay` can explain, and returns the explanation of each.
+fn take_excused_violations(
+    run: &mut CompletedRun,
+    delay: &SchedulingDelay,
+    lease: Duration,
+) -> Vec<InconclusiveReason> {
     let recovery = run.plan.load.recovery;
     let violations = std::mem::take(&mut run.outcome.violations);
-    let had_violations = !violations.is_empty();
 
     let mut reasons = Vec::new();
     for violation in violations {
@@ -33,20 +50,19 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
         let message = format!("{overload}, which may be why {} failed ({certificate})", check.name());
         reasons.push(InconclusiveReason::new(UnmetRequirement::Evidence(check), message));
     }
+    reasons
+}
 
-    if !had_violations
-        && let Some(unmet) = unmet_expectations(&run.spec.settings, &run.outcome).first()
-        && let Some(overload) = describe_overload(delay, &WHOLE_RUN, None)
-    {
-        let requirement = UnmetRequirement::Evidence(CheckName::FaultCoverage);
-        let message = format!("{overload}, which may be why {unmet}");
-        reasons.push(InconclusiveReason::new(requirement, message));
-    }
+/// Explains the first unmet expectation, if there is one and the machine was overloaded.
+fn excuse_unmet_expectation(run: &CompletedRun, delay: &SchedulingDelay) -> Option<InconclusiveReason> {
+    let unmet = unmet_expectations(&run.spec.settings, &run.outcome)
+        .into_iter()
+        .next()?;
+    let overload = describe_overload(delay, &WHOLE_RUN, None)?;
 
-    for reason in reasons {
-        run.add_inconclusive_reason(reason);
-        run.outcome.overloaded = true;
-    }
+    let requirement = UnmetRequirement::Evidence(CheckName::FaultCoverage);
+    let message = format!("{overload}, which may be why {unmet}");
+    Some(InconclusiveReason::new(requirement, message))
 }
 
 /// Describes the overload that may have caused `violation`, if any. A violation lasts from `since`, if that is known,

@@ -104,20 +104,7 @@ impl RunDriver<'_> {
         let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
         let mut warm_up = None;
         loop {
-            self.poll_nodes(Phase::Startup)?;
-            for node in self.spec.topology.node_ids() {
-                self.monitor.poll(&self.sim_state, node).await;
-            }
-
-            if let Some((node, problem)) = self.find_unready_node() {
-                if tokio::time::Instant::now() >= deadline {
-                    let failure = self.describe_failure(node);
-                    return Err(RealRunError::NotReady(format!("{node}: {problem}\n{failure}")));
-                }
-                tokio::time::sleep(STATUS_INTERVAL).await;
-                continue;
-            }
-
+            self.wait_for_ready_nodes(deadline).await?;
             let Some(id) = clients.warm_up_host() else {
                 return Ok(());
             };
@@ -136,6 +123,25 @@ impl RunDriver<'_> {
                 return Err(RealRunError::Node(format!("{reason}\n{failure}")));
             }
             return Ok(());
+        }
+    }
+
+    /// Polls the nodes, at least once, until all report that they are ready.
+    async fn wait_for_ready_nodes(&self, deadline: tokio::time::Instant) -> Result<(), RealRunError> {
+        loop {
+            self.poll_nodes(Phase::Startup)?;
+            for node in self.spec.topology.node_ids() {
+                self.monitor.poll(&self.sim_state, node).await;
+            }
+
+            let Some((node, problem)) = self.find_unready_node() else {
+                return Ok(());
+            };
+            if tokio::time::Instant::now() >= deadline {
+                let failure = self.describe_failure(node);
+                return Err(RealRunError::NotReady(format!("{node}: {problem}\n{failure}")));
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
         }
     }
 

@@ -171,11 +171,7 @@ async fn set_up<'a>(
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
     let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency).map_err(RealRunError::Network)?;
-    let routing = router.clone();
-    std::thread::spawn(move || {
-        // The run is meaningless without the router.
-        routing.run().unwrap_or_else(|_| std::process::exit(1))
-    });
+    spawn_router_thread(router.clone());
 
     // The clients, the operator and the monitor all reach the store through those namespaces.
     let adapter_dir = Path::new(DATA_ROOT).join("adapters");
@@ -195,13 +191,7 @@ async fn set_up<'a>(
     };
     let cluster = run_target_for_service(&spec.name, store, settings).cluster;
 
-    let mut nodes = Vec::new();
-    for node in topology.node_ids() {
-        let processes = NodeProcesses::new(node, expand_programs(spec, &layout, node))
-            .map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))?;
-        nodes.push(processes);
-    }
-
+    let nodes = create_nodes(spec, &layout, plan)?;
     let driver = RunDriver {
         spec: &plan.spec,
         sim_state,
@@ -212,6 +202,24 @@ async fn set_up<'a>(
         operator,
     };
     Ok((driver, cluster))
+}
+
+fn spawn_router_thread(router: Arc<PacketRouter>) {
+    std::thread::spawn(move || {
+        // The run is meaningless without the router.
+        router.run().unwrap_or_else(|_| std::process::exit(1))
+    });
+}
+
+/// Prepares each node without starting its processes.
+fn create_nodes(spec: &SystemSpec, layout: &ClusterLayout, plan: &RunPlan) -> Result<Vec<NodeProcesses>, RealRunError> {
+    let mut nodes = Vec::new();
+    for node in plan.spec.topology.node_ids() {
+        let processes = NodeProcesses::new(node, expand_programs(spec, layout, node))
+            .map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))?;
+        nodes.push(processes);
+    }
+    Ok(nodes)
 }
 
 fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> Vec<ExpandedProgram> {

@@ -393,21 +393,22 @@ impl Node<'_> {
 impl Node<'_> {
     /// Proposes a client's command. Reads also go through the log, which makes them linearizable.
     fn on_command(&mut self, command: Command, client: oneshot::Sender<Reply>) -> io::Result<()> {
+        if let Some(response) = self.machine.earlier_response(&command) {
+            let _ = client.send(Reply::Applied(response));
+            return Ok(());
+        }
+
         let is_local_read = self.has(Bug::ReadsLocally) && !command.op.is_write();
-        let reply = if let Some(response) = self.machine.earlier_response(&command) {
-            Reply::Applied(response)
-        } else {
-            match &mut self.state {
-                State::Follower { leader } => Reply::NotLeader {
-                    leader_hint: leader.clone(),
-                },
-                State::Candidate { .. } => Reply::NotLeader { leader_hint: None },
-                State::Leader(_) if is_local_read => Reply::Applied(self.machine.execute(&command)),
-                State::Leader(leadership) => {
-                    // The client receives its reply when the new entry is applied.
-                    leadership.clients.insert(self.wal.last_index() + 1, client);
-                    return self.propose(Some(command));
-                }
+        let reply = match &mut self.state {
+            State::Follower { leader } => Reply::NotLeader {
+                leader_hint: leader.clone(),
+            },
+            State::Candidate { .. } => Reply::NotLeader { leader_hint: None },
+            State::Leader(_) if is_local_read => Reply::Applied(self.machine.execute(&command)),
+            State::Leader(leadership) => {
+                // The client receives its reply when the new entry is applied.
+                leadership.clients.insert(self.wal.last_index() + 1, client);
+                return self.propose(Some(command));
             }
         };
 

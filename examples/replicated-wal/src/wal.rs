@@ -47,19 +47,21 @@ impl Wal {
             bug,
         };
 
-        let mut lines = bytes.split_inclusive(|&byte| byte == b'\n');
         let mut intact_length = 0;
-        while let Some(line) = lines.next() {
+        for line in split_lines(&bytes) {
             let Some(record) = disk::decode::<Record>(line) else {
-                // A torn write damages only the tail. An intact record after the damage means corruption.
-                let is_tail = lines.all(|line| disk::decode::<Record>(line).is_none());
-                if is_tail && !wal.has(Bug::RejectsTornTail) {
-                    break;
-                }
-                return Err(disk::corruption(path));
+                break;
             };
             record.apply_to(&mut wal.entries);
             intact_length += line.len();
+        }
+
+        // A torn write damages only the tail. An intact record after the damage means corruption.
+        let tail = &bytes[intact_length..];
+        let is_corrupt = split_lines(tail).any(|line| disk::decode::<Record>(line).is_some());
+        let rejects_tail = wal.has(Bug::RejectsTornTail) && !tail.is_empty();
+        if is_corrupt || rejects_tail {
+            return Err(disk::corruption(path));
         }
 
         wal.file.write_all(&bytes[..intact_length])?;
@@ -137,4 +139,8 @@ impl Wal {
     fn has(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
     }
+}
+
+fn split_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes.split_inclusive(|&byte| byte == b'\n')
 }

@@ -526,12 +526,7 @@ impl ColumnarHistory {
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
     pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&ScenarioTime::ZERO) {
-            let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at);
-            for time in self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times) {
-                if *time != ScenarioTime::NEVER {
-                    *time = (*time + Duration::from_nanos(1)).min(MAX_TIME);
-                }
-            }
+            self.delay_by_one_nanosecond();
         }
 
         // If IDs equal row indices, the new IDs do too.
@@ -548,6 +543,16 @@ impl ColumnarHistory {
                 completion: CompletionType::Ok,
             });
             id = id.saturating_add(1);
+        }
+    }
+
+    /// Moves every operation and nemesis event one nanosecond later, up to the maximum time.
+    fn delay_by_one_nanosecond(&mut self) {
+        let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at);
+        for time in self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times) {
+            if *time != ScenarioTime::NEVER {
+                *time = (*time + Duration::from_nanos(1)).min(MAX_TIME);
+            }
         }
     }
 

@@ -256,25 +256,36 @@ impl<'a> Resolver<'a> {
         let Some(&(edge, append)) = producers.next() else {
             return false;
         };
-        let mut alternatives = producers;
+        let is_only_producer = producers.clone().next().is_none();
+        let all_extend_same_value = producers.all(|(other, _)| other.from == edge.from);
 
-        // If all of them extend the same value, the key must hold that value too.
-        let prefix_times = &mut self.nodes[edge.from];
-        if alternatives.clone().all(|(other, _)| other.from == edge.from) {
-            prefix_times.deadline = prefix_times.deadline.min(deadline);
+        if all_extend_same_value {
+            self.require_value_by(edge.from, deadline);
         }
-
-        // If there is only one, it must follow its edge.
-        let has_alternative = alternatives.next().is_some();
-        if !has_alternative && let Some(index) = append.index {
-            prefix_times.deadline = prefix_times.deadline.min(append.end);
-
-            // One append cannot produce two values.
-            if matches!(self.resolutions[index], Resolution::Forced(_)) {
-                return false;
-            }
-            self.resolutions[index] = Resolution::Forced(edge);
+        if is_only_producer {
+            return self.force_edge(append, edge);
         }
+        true
+    }
+
+    /// Records that the key must hold the value of `node` by `deadline`.
+    fn require_value_by(&mut self, node: usize, deadline: EventTime) {
+        let times = &mut self.nodes[node];
+        times.deadline = times.deadline.min(deadline);
+    }
+
+    /// Records that `append` must follow `edge`. Returns `false` if it must already follow another.
+    fn force_edge(&mut self, append: Append, edge: Edge) -> bool {
+        let Some(index) = append.index else {
+            // This stands for many equal appends, any of which may follow the edge.
+            return true;
+        };
+        self.require_value_by(edge.from, append.end);
+
+        if matches!(self.resolutions[index], Resolution::Forced(_)) {
+            return false;
+        }
+        self.resolutions[index] = Resolution::Forced(edge);
         true
     }
 

@@ -47,6 +47,11 @@ impl DeletePlacement {
     fn place_delete(&mut self, operation: u32, point: EventTime) {
         self.deletes.push(Placed { point, operation });
     }
+
+    /// Returns the point of the delete that was placed last. The initial absence counts as a delete at instant 0.
+    fn latest_delete(&self) -> EventTime {
+        self.deletes.last().map_or(0, |delete| delete.point)
+    }
 }
 
 /// A chain that ends a period of absence, as seen by later reads.
@@ -78,15 +83,11 @@ pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Dele
     let mut deletes = Vec::new();
     let mut reads = Vec::new();
     for (index, operation) in (0..).zip(operations) {
-        let windows = if operation.effect.writes_absent() {
-            &mut deletes
+        if operation.effect.writes_absent() {
+            deletes.push(window_of(operations, layout, index)?);
         } else if operation.is_read_of_absence() {
-            &mut reads
-        } else {
-            continue;
-        };
-        let (low, high) = layout.clamp_operation(operations, index)?;
-        windows.push(Window { low, high, index });
+            reads.push(window_of(operations, layout, index)?);
+        }
     }
     reads.sort_unstable_by_key(|read| read.high);
     deletes.sort_unstable_by_key(|delete| delete.low);
@@ -101,6 +102,11 @@ pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Dele
         assignments: Vec::new(),
     };
     greedy.run(&reads)
+}
+
+fn window_of(operations: &[PackedOp], layout: &ZoneLayout, index: u32) -> Result<Window, Conflict> {
+    let (low, high) = layout.clamp_operation(operations, index)?;
+    Ok(Window { low, high, index })
 }
 
 /// Returns one barrier per chain of writes, sorted by `end`. A read of absence that is invoked after a barrier's `end`
@@ -147,41 +153,45 @@ impl GreedyScheduler<'_> {
     /// Places all deletes and `reads`, which are sorted by deadline. Each delete is placed as late as possible.
     fn run(&mut self, reads: &[Window]) -> Result<DeletePlacement, Conflict> {
         let mut placement = DeletePlacement::default();
-        // The latest delete placed so far. The initial absence counts as a delete at instant 0.
-        let mut latest_delete: EventTime = 0;
-
         for read in reads {
-            // Place the deletes whose deadlines come before that of the read.
             self.open_deletes_before(read.high);
-            while let Some(Reverse((deadline, delete))) = self.open.peek().copied()
-                && deadline < read.high
-            {
-                self.open.pop();
-                placement.place_delete(delete, deadline);
-                latest_delete = deadline;
-            }
+            self.place_deletes_due_before(read.high, &mut placement);
 
             // The read needs another delete if it follows a chain that made the key present after the latest one.
             if let Some(barrier) = self.last_barrier_before(read.low)
-                && latest_delete < barrier.low
+                && placement.latest_delete() < barrier.low
             {
-                let need = Need { read: *read, barrier };
-                let Some(Reverse((_, delete))) = self.open.pop() else {
-                    return Err(self.hall_violation(need));
-                };
+                let delete = self.assign_delete(Need { read: *read, barrier })?;
                 placement.place_delete(delete, read.high);
-                latest_delete = read.high;
-                self.assignments.push(Assignment { delete, need });
             }
 
             placement.reads.push(Placed {
-                point: read.low.max(latest_delete),
+                point: read.low.max(placement.latest_delete()),
                 operation: read.index,
             });
         }
 
         self.place_remaining_deletes(&mut placement);
         Ok(placement)
+    }
+
+    /// Places each open delete whose deadline comes before `instant` at that deadline.
+    fn place_deletes_due_before(&mut self, instant: EventTime, placement: &mut DeletePlacement) {
+        while let Some(Reverse((deadline, delete))) = self.open.peek().copied()
+            && deadline < instant
+        {
+            self.open.pop();
+            placement.place_delete(delete, deadline);
+        }
+    }
+
+    /// Assigns the open delete with the earliest deadline to `need`, and returns it.
+    fn assign_delete(&mut self, need: Need) -> Result<u32, Conflict> {
+        let Some(Reverse((_, delete))) = self.open.pop() else {
+            return Err(self.hall_violation(need));
+        };
+        self.assignments.push(Assignment { delete, need });
+        Ok(delete)
     }
 
     fn last_barrier_before(&self, instant: EventTime) -> Option<Barrier> {

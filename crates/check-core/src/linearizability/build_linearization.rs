@@ -116,6 +116,18 @@ pub(super) struct ClusterReads {
     operations: Vec<u32>,
 }
 
+/// Returns the position at which the reads of each cluster start, followed by the total number of reads.
+fn cluster_offsets(cluster_count: usize, cluster_of_each_read: impl Iterator<Item = u32>) -> Vec<u32> {
+    let mut offsets = vec![0u32; cluster_count + 1];
+    for cluster in cluster_of_each_read {
+        offsets[cluster as usize + 1] += 1;
+    }
+    for index in 1..offsets.len() {
+        offsets[index] += offsets[index - 1];
+    }
+    offsets
+}
+
 impl ClusterReads {
     /// Groups and sorts the reads of one key.
     pub(crate) fn new(operations: &[PackedOp], layout: &ZoneLayout) -> ClusterReads {
@@ -125,14 +137,7 @@ impl ClusterReads {
         };
 
         // A counting sort: the reads of cluster `c` go to `offsets[c]..offsets[c + 1]`.
-        let mut offsets = vec![0u32; layout.clusters.len() + 1];
-        for cluster in operations.iter().filter_map(cluster_read_by) {
-            offsets[cluster as usize + 1] += 1;
-        }
-        for index in 1..offsets.len() {
-            offsets[index] += offsets[index - 1];
-        }
-
+        let offsets = cluster_offsets(layout.clusters.len(), operations.iter().filter_map(cluster_read_by));
         let mut next_free = offsets.clone();
         let read_count = offsets[layout.clusters.len()];
         let mut sorted = vec![0u32; read_count as usize];

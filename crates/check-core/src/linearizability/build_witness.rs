@@ -63,22 +63,26 @@ fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
             continue;
         }
 
-        let observes_write = |other: &&PackedOp| {
-            let effect = other.effect;
-            effect.observes() && !effect.observes_absent() && other.observed == operation.written
-        };
-        let mut observers: Vec<&PackedOp> = packed.iter().filter(observes_write).collect();
-        // One acknowledged observer is enough. If all are indeterminate, another operation must have observed one of
-        // them, so add them all and examine each in turn.
-        if let Some(&acknowledged) = observers.iter().find(|other| !other.effect.is_optional()) {
-            observers = vec![acknowledged];
-        }
-
-        for observer in observers {
+        for observer in proving_observers(packed, operation.written) {
             let row = observer.row as usize;
             if !rows.contains(&row) {
                 rows.push(row);
             }
         }
+    }
+}
+
+/// Returns one acknowledged observer of `value`. If there is none, returns all its observers, since any of them may be
+/// the one that took effect.
+fn proving_observers(packed: &[PackedOp], value: u64) -> Vec<&PackedOp> {
+    let observes_value = |operation: &&PackedOp| {
+        let effect = operation.effect;
+        effect.observes() && !effect.observes_absent() && operation.observed == value
+    };
+    let observers: Vec<&PackedOp> = packed.iter().filter(observes_value).collect();
+
+    match observers.iter().find(|observer| !observer.effect.is_optional()) {
+        Some(&acknowledged) => vec![acknowledged],
+        None => observers,
     }
 }

@@ -109,33 +109,47 @@ pub(super) fn search<M: SearchMachine>(
     budget: SearchBudget,
 ) -> (SearchOutcome, u64) {
     let mut spent = 0;
-
-    // Iterative deepening: first allow only short runs of optional operations, for a limited number of steps.
     if machine.is_costly() {
-        let mut round_limit = 8 * intervals.len() as u64 + 1_000;
-        for max_optional_run in [1, 2] {
-            let steps = round_limit.min(budget.steps - spent);
-            let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, max_optional_run);
-            let outcome = search.run(machine);
-            spent += search.steps.min(steps);
-
-            let is_final = match outcome {
-                SearchOutcome::Linearizable(_) => true,
-                // The limit on runs may have pruned the only linearization.
-                SearchOutcome::NotLinearizable => !search.is_truncated,
-                SearchOutcome::BudgetExhausted => false,
-            };
-            if is_final {
-                return (outcome, spent);
-            }
-            round_limit *= 8;
+        let (outcome, steps) = search_short_runs(machine, intervals, budget);
+        if outcome != SearchOutcome::BudgetExhausted {
+            return (outcome, steps);
         }
+        spent = steps;
     }
 
     let steps = budget.steps - spent;
     let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, UNLIMITED_RUN);
     let outcome = search.run(machine);
     (outcome, spent + search.steps)
+}
+
+/// Like [`search`], but by iterative deepening: allows only short runs of optional operations, for a limited number of
+/// steps. The outcome is `BudgetExhausted` if that is inconclusive.
+fn search_short_runs<M: SearchMachine>(
+    machine: &mut M,
+    intervals: &[Interval],
+    budget: SearchBudget,
+) -> (SearchOutcome, u64) {
+    let mut spent = 0;
+    let mut round_limit = 8 * intervals.len() as u64 + 1_000;
+    for max_optional_run in [1, 2] {
+        let steps = round_limit.min(budget.steps - spent);
+        let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, max_optional_run);
+        let outcome = search.run(machine);
+        spent += search.steps.min(steps);
+
+        let is_final = match outcome {
+            SearchOutcome::Linearizable(_) => true,
+            // The limit on runs may have pruned the only linearization.
+            SearchOutcome::NotLinearizable => !search.is_truncated,
+            SearchOutcome::BudgetExhausted => false,
+        };
+        if is_final {
+            return (outcome, spent);
+        }
+        round_limit *= 8;
+    }
+    (SearchOutcome::BudgetExhausted, spent)
 }
 
 /// The value of `max_optional_run` that allows any number of consecutive optional operations.
@@ -327,7 +341,6 @@ impl<'a> Search<'a> {
     /// Appends the enabled operations that are worth trying in `state` to the candidates, most promising first.
     fn add_candidates<M: SearchMachine>(&mut self, machine: &mut M, state: u32) {
         let first_candidate = self.candidates.len();
-        let is_costly = machine.is_costly();
         let is_run_full = self
             .run_length()
             .is_some_and(|run| run as usize >= self.max_optional_run);
@@ -344,7 +357,9 @@ impl<'a> Search<'a> {
             }
 
             // Operations of one class are interchangeable, so only the one with the earliest deadline is tried.
-            let best = &mut self.best[machine.class(operation) as usize];
+            let class = machine.class(operation) as usize;
+            let best = self.best[class];
+            // An entry from an earlier step is obsolete.
             let class_has_candidate = best.step == self.steps;
             if class_has_candidate {
                 let rival = &mut self.candidates[best.position];
@@ -354,21 +369,28 @@ impl<'a> Search<'a> {
                 continue;
             }
 
-            // On a costly machine, legality is tested only when the candidate is tried.
-            let may_be_legal = is_costly || machine.step(state, operation).is_some();
-            if !may_be_legal || !machine.may_leave(state, operation) {
-                continue;
+            if self.is_worth_trying(machine, state, operation) {
+                self.best[class] = ClassCandidate {
+                    step: self.steps,
+                    position: self.candidates.len(),
+                };
+                self.candidates.push(operation);
             }
-            if interval.optional && !machine.is_useful(state, operation, &self.enabled) {
-                continue;
-            }
-
-            best.step = self.steps;
-            best.position = self.candidates.len();
-            self.candidates.push(operation);
         }
 
         self.sort_candidates(machine, first_candidate);
+    }
+
+    /// Returns `false` if `machine` can tell cheaply that `operation` is illegal or useless in `state`.
+    fn is_worth_trying<M: SearchMachine>(&self, machine: &mut M, state: u32, operation: u32) -> bool {
+        // On a costly machine, legality is tested only when the candidate is tried.
+        let may_be_legal = machine.is_costly() || machine.step(state, operation).is_some();
+        if !may_be_legal || !machine.may_leave(state, operation) {
+            return false;
+        }
+
+        let is_required = !self.intervals[operation as usize].optional;
+        is_required || machine.is_useful(state, operation, &self.enabled)
     }
 
     /// Sorts the candidates from `first_candidate` on by deadline. On a costly machine, the most recent optional

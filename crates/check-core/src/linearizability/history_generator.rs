@@ -222,22 +222,34 @@ fn random_call(
             unique
         }
     };
+    let cas_to = |new| RegisterCall::Cas { expected: current, new };
 
-    match (config.mix, percentile) {
-        (OperationMix::ReadWrite | OperationMix::Appends, 0..50) => RegisterCall::Get(None),
-        (OperationMix::ReadWrite, _) | (OperationMix::Appends, 50..55) => RegisterCall::Put(draw_value()),
-        (OperationMix::Appends, _) => RegisterCall::Append(draw_value()),
-
-        // The remaining mixes share the last 25% between cas operations and deletes.
-        (_, 0..45) => RegisterCall::Get(None),
-        (_, 45..75) => RegisterCall::Put(draw_value()),
-        (OperationMix::Deletes | OperationMix::Creates, 85..) => RegisterCall::Delete,
-        // In this mix, no cas expects absence.
-        (OperationMix::Deletes, _) if current.is_none() => RegisterCall::Put(draw_value()),
-        _ => RegisterCall::Cas {
-            expected: current,
-            new: draw_value(),
+    match config.mix {
+        OperationMix::ReadWrite => match percentile {
+            0..50 => RegisterCall::Get(None),
+            _ => RegisterCall::Put(draw_value()),
         },
+        OperationMix::Appends => match percentile {
+            0..50 => RegisterCall::Get(None),
+            50..55 => RegisterCall::Put(draw_value()),
+            _ => RegisterCall::Append(draw_value()),
+        },
+        OperationMix::Cas => match percentile {
+            0..45 => RegisterCall::Get(None),
+            45..75 => RegisterCall::Put(draw_value()),
+            _ => cas_to(draw_value()),
+        },
+        OperationMix::Deletes | OperationMix::Creates => {
+            // Of these two mixes, only `Creates` lets a cas expect absence.
+            let allows_cas = current.is_some() || config.mix == OperationMix::Creates;
+            match percentile {
+                0..45 => RegisterCall::Get(None),
+                45..75 => RegisterCall::Put(draw_value()),
+                75..85 if allows_cas => cas_to(draw_value()),
+                75..85 => RegisterCall::Put(draw_value()),
+                _ => RegisterCall::Delete,
+            }
+        }
     }
 }
 

@@ -253,6 +253,31 @@ impl PresenceSweep<'_> {
 
 /// Returns the items to place, with each interval clamped to lie outside the forward zones.
 fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<PresenceItem>, Conflict> {
+    let mut items = chain_items(operations, layout);
+    for (index, operation) in operations.iter().enumerate() {
+        let kind = if operation.effect.writes_absent() {
+            PresenceItemKind::Delete
+        } else if operation.is_read_of_absence() {
+            PresenceItemKind::ReadAbsent
+        } else {
+            continue;
+        };
+        let (low, high) = layout.clamp_operation(operations, index as u32)?;
+        let optional = operation.end == NEVER;
+        items.push(PresenceItem {
+            kind,
+            low,
+            high,
+            is_point: false,
+            optional,
+            index: index as u32,
+        });
+    }
+    Ok(items)
+}
+
+/// Returns an item for each chain of writes.
+fn chain_items(operations: &[PackedOp], layout: &ZoneLayout) -> Vec<PresenceItem> {
     let kind_of_chain = |head: u32| {
         let writer = layout.clusters[head as usize].writer;
         if operations[writer as usize].effect.observes_absent() {
@@ -285,27 +310,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
             index: zone.head,
         });
     }
-
-    for (index, operation) in operations.iter().enumerate() {
-        let kind = if operation.effect.writes_absent() {
-            PresenceItemKind::Delete
-        } else if operation.is_read_of_absence() {
-            PresenceItemKind::ReadAbsent
-        } else {
-            continue;
-        };
-        let (low, high) = layout.clamp_operation(operations, index as u32)?;
-        let optional = operation.end == NEVER;
-        items.push(PresenceItem {
-            kind,
-            low,
-            high,
-            is_point: false,
-            optional,
-            index: index as u32,
-        });
-    }
-    Ok(items)
+    items
 }
 
 fn expand_items(operations: &[PackedOp], layout: &ZoneLayout, items: &[PresenceItem]) -> Vec<u32> {

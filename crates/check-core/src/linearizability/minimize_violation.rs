@@ -49,45 +49,66 @@ fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl Viol
 /// indices into `all`.
 pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
     let indexed: IndexedOps = (0..).zip(all.iter().copied()).collect();
-    let Prefix {
-        mut retained,
-        mut until,
-        mut is_minimal,
-    } = shortest_prefix(&indexed, &mut is_violation);
+    let prefix = shortest_prefix(&indexed, &mut is_violation);
 
     // Values can be removed only if each operation depends on the writes of a single value. A read after appends
     // depends on several, and a response that only reveals which value the key did not hold depends on all of them.
     let has_negations = all.iter().any(|operation| operation.effect.is_negated());
-    let can_drop_values = !has_negations && !all.iter().any(PackedOp::is_append);
-    if can_drop_values {
-        drop_values(&mut retained, &mut is_violation);
-        if let Some(conflict) = zone_conflict(all, &retained) {
-            return conflict;
-        }
+    if has_negations || all.iter().any(PackedOp::is_append) {
+        minimize_by_operation(interned, all, prefix, &mut is_violation)
+    } else {
+        minimize_by_value(all, prefix, &mut is_violation)
+    }
+}
+
+/// Minimizes a `prefix` of `all` by removing whole values. This is repeated after each other reduction, which can
+/// leave more values unneeded.
+fn minimize_by_value(all: &[PackedOp], mut prefix: Prefix, is_violation: &mut impl ViolationOracle) -> Conflict {
+    drop_values(&mut prefix.retained, is_violation);
+    if let Some(conflict) = zone_conflict(all, &prefix.retained) {
+        return conflict;
     }
 
-    // `since` is the read at which the remaining operations start, if earlier ones were removed.
-    let since = shortest_suffix(&mut retained, until, &mut is_violation);
-    if can_drop_values {
-        drop_values(&mut retained, &mut is_violation);
-        // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
-        let shorter = shortest_prefix(&retained, &mut is_violation);
-        if is_known_violation(&shorter.retained, &mut is_violation) {
-            retained = shorter.retained;
-            until = shorter.until;
-            is_minimal = shorter.is_minimal;
-        }
+    let starting_read = shortest_suffix(&mut prefix.retained, prefix.until, is_violation);
+    drop_values(&mut prefix.retained, is_violation);
+
+    // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
+    let shorter = shortest_prefix(&prefix.retained, is_violation);
+    if is_known_violation(&shorter.retained, is_violation) {
+        prefix = shorter;
     }
 
-    // Removing reads can leave more writes unobserved.
-    drop_reads(&mut retained, since, &mut is_violation);
-    if can_drop_values {
-        drop_values(&mut retained, &mut is_violation);
-    } else if !has_negations {
-        drop_unobserved_strings(interned, &mut retained, since, &mut is_violation);
-    }
+    drop_reads(&mut prefix.retained, starting_read, is_violation);
+    drop_values(&mut prefix.retained, is_violation);
+    search_conflict(prefix, starting_read, is_violation)
+}
 
-    let breaking_operation = breaking_response(&retained, until, is_minimal, &mut is_violation);
+/// Minimizes a `prefix` of `all` from which whole values cannot be removed.
+fn minimize_by_operation(
+    interned: &InternTable,
+    all: &[PackedOp],
+    mut prefix: Prefix,
+    is_violation: &mut impl ViolationOracle,
+) -> Conflict {
+    let starting_read = shortest_suffix(&mut prefix.retained, prefix.until, is_violation);
+    drop_reads(&mut prefix.retained, starting_read, is_violation);
+
+    let all_writes_matter = all.iter().any(|operation| operation.effect.is_negated());
+    if !all_writes_matter {
+        drop_unobserved_strings(interned, &mut prefix.retained, starting_read, is_violation);
+    }
+    search_conflict(prefix, starting_read, is_violation)
+}
+
+/// Returns the conflict for a minimized `prefix`. It starts at the read `since`, if earlier operations were removed.
+fn search_conflict(prefix: Prefix, since: Option<u32>, is_violation: &mut impl ViolationOracle) -> Conflict {
+    let Prefix {
+        retained,
+        until,
+        is_minimal,
+    } = prefix;
+    let breaking_operation = breaking_response(&retained, until, is_minimal, is_violation);
+
     let mut operations: Vec<u32> = retained.into_iter().map(|(index, _)| index).collect();
     if let Some(read) = since
         && !operations.contains(&read)
@@ -152,6 +173,21 @@ fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
     prefix
 }
 
+/// Returns the reads that reveal the key's state and complete before `until`, in order of completion.
+fn revealing_reads(retained: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
+    let reveals_state = |operation: &PackedOp| {
+        let effect = operation.effect;
+        effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes()
+    };
+    let mut reads: IndexedOps = retained
+        .iter()
+        .filter(|(_, operation)| reveals_state(operation) && operation.end < until)
+        .copied()
+        .collect();
+    reads.sort_by_key(|(index, operation)| (operation.end, *index));
+    reads
+}
+
 /// Finds the shortest non-linearizable suffix that starts at a read, and removes the operations before it. Returns the
 /// index of the read.
 fn shortest_suffix(
@@ -159,16 +195,7 @@ fn shortest_suffix(
     until: EventTime,
     is_violation: &mut impl ViolationOracle,
 ) -> Option<u32> {
-    let reveals_state = |operation: &PackedOp| {
-        let effect = operation.effect;
-        effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes() && operation.end < until
-    };
-    let mut reads: IndexedOps = retained
-        .iter()
-        .filter(|(_, operation)| reveals_state(operation))
-        .copied()
-        .collect();
-    reads.sort_by_key(|(index, operation)| (operation.end, *index));
+    let reads = revealing_reads(retained, until);
 
     // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
     // read.
@@ -310,12 +337,19 @@ fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
 /// Removes every operation that observed one of `values`. Then removes the writes of all values that are no longer
 /// observed.
 fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
-    let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
-    let observes_any = |operation: &PackedOp, values: &BTreeSet<Value>| {
-        operation.observed_value().is_some_and(|value| values.contains(&value))
-    };
+    let dropped = with_derived_values(retained, values);
+    let mut rest = retained.to_vec();
+    rest.retain(|(_, operation)| !observes_any(operation, &dropped));
+    without_unobserved_writes(rest)
+}
 
-    // Removing a cas removes its write, and therefore every operation that observed that write.
+fn observes_any(operation: &PackedOp, values: &BTreeSet<Value>) -> bool {
+    operation.observed_value().is_some_and(|value| values.contains(&value))
+}
+
+/// Returns `values` and every value that a sequence of cas operations derives from one of them.
+fn with_derived_values(retained: &[(u32, PackedOp)], values: &[Value]) -> BTreeSet<Value> {
+    let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
     loop {
         let newly_dropped: Vec<Value> = retained
             .iter()
@@ -324,14 +358,14 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
             .filter(|value| !dropped.contains(value))
             .collect();
         if newly_dropped.is_empty() {
-            break;
+            return dropped;
         }
         dropped.extend(newly_dropped);
     }
+}
 
-    let mut rest = retained.to_vec();
-    rest.retain(|(_, operation)| !observes_any(operation, &dropped));
-
+/// Removes writes until every remaining one is observed.
+fn without_unobserved_writes(mut rest: IndexedOps) -> IndexedOps {
     // Removing an unobserved cas may leave the value that it expected unobserved.
     loop {
         let seen = observed_values(&rest);
@@ -363,13 +397,14 @@ fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Confl
     let has_all_writes = observed
         .into_iter()
         .all(|value| count_writes(all, value) == count_writes(&subset, value));
+    if !has_all_writes {
+        return None;
+    }
+
     let index_in_all = |index_in_subset: u32| {
         let (index, _) = retained[index_in_subset as usize];
         index
     };
-    if !has_all_writes {
-        return None;
-    }
     Some(conflict.map_operations(&index_in_all))
 }
 

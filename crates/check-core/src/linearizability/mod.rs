@@ -345,19 +345,26 @@ fn check_with_zones(operations: &[PackedOp], record_linearization: bool) -> Zone
         ZoneResult::Compatible(layout) => layout,
     };
 
-    let placement = if layout.has_deletes {
-        blind_delete_placement::place(operations, &layout)
+    let verdict = place_deletes(operations, &layout).map(|placement| {
+        if record_linearization {
+            build_linearization::build_linearization(operations, &layout, &placement)
+        } else {
+            Vec::new()
+        }
+    });
+    ZoneOutcome::Decided(verdict)
+}
+
+/// Places the deletes of a key, if it has any.
+fn place_deletes(
+    operations: &[PackedOp],
+    layout: &zone_algorithm::ZoneLayout,
+) -> Result<blind_delete_placement::DeletePlacement, Conflict> {
+    if layout.has_deletes {
+        blind_delete_placement::place(operations, layout)
     } else {
         Ok(blind_delete_placement::DeletePlacement::default())
-    };
-    let verdict = match placement {
-        Ok(placement) if record_linearization => Ok(build_linearization::build_linearization(
-            operations, &layout, &placement,
-        )),
-        Ok(_) => Ok(Vec::new()),
-        Err(conflict) => Err(conflict),
-    };
-    ZoneOutcome::Decided(verdict)
+    }
 }
 
 /// Runs `work` for every index below `count` on up to `jobs` threads, and returns the results in index order.

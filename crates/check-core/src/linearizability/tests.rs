@@ -371,30 +371,35 @@ fn unrelated_failed_writes_are_not_mentioned() {
     );
 }
 
-/// A failed write does not count as a second write of its value.
-#[test]
-fn witness_may_use_a_value_whose_first_write_failed() {
+/// Returns a failed put of 1, a successful retry, a put of 2 and a stale read of 1, with the IDs 0 to 3.
+fn stale_read_of_retried_put() -> [OperationRow; 4] {
     let failed = OperationRow {
         completion: CompletionType::Fail,
         ..row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5)
     };
-    let rest = [
+    [
+        failed,
         row_ns(Id(1), Client(1), RegisterCall::Put(1), 6..8),
         row_ns(Id(2), Client(1), RegisterCall::Put(2), 10..12),
         row_ns(Id(3), Client(2), RegisterCall::Get(Some(1)), 20..25),
-    ];
-    let rows = [&[failed][..], &rest].concat();
+    ]
+}
 
+/// A failed write does not count as a second write of its value.
+#[test]
+fn witness_may_use_a_value_whose_first_write_failed() {
+    assert_eq!(witness_of(&stale_read_of_retried_put()).operations, [1, 2, 3]);
+}
+
+#[test]
+fn witness_must_not_include_failed_operation_or_other_key() {
+    let rows = stale_read_of_retried_put();
     let witness = witness_of(&rows);
-    assert_eq!(witness.operations, [1, 2, 3]);
 
-    // A witness must not include a failed operation or an operation on another key.
-    let other_key = OperationRow {
-        id: 4,
-        key: 8,
-        ..rest[0]
-    };
+    let [failed, retry, ..] = rows;
+    let other_key = OperationRow { id: 4, key: 8, ..retry };
     let columns: ColumnarHistory = rows.into_iter().chain([other_key]).collect();
+
     for invalid_id in [failed.id, other_key.id] {
         let padded = Witness {
             operations: vec![1, 2, 3, invalid_id],
@@ -904,57 +909,86 @@ mod generated {
         prefix
     }
 
-    /// With repeated values, minimization may exceed its budget. The breaking response is still identified correctly
-    /// and shown in the timeline, except for three known seeds.
-    #[test]
-    fn breaking_response_of_long_history_is_identified() {
+    /// A violation that the exhaustive search found in a generated history.
+    struct SearchedViolation {
+        seed: u64,
+        columns: ColumnarHistory,
+        witness: Witness,
+        breaking_operation: Option<u32>,
+        until: ScenarioTime,
+    }
+
+    /// Checks a long history with repeated values and a stale read. Returns `None` if the checker finds no violation,
+    /// or explains it without a search.
+    fn searched_violation(seed: u64) -> Option<SearchedViolation> {
         let config = GeneratorConfig {
             operations: 400,
             clients: 8,
             keys: 1,
             mix: OperationMix::Creates,
             values: Some(5),
+            stale: true,
             ..BASE
         };
-        let mut has_long_witness = false;
-        let mut seeds_without_breaking_operation = Vec::new();
+        let columns = generate_history(config, seed);
+        let report = check_columns(&columns, CheckOptions::default());
 
-        for seed in 0..40 {
-            let columns = generate_history(GeneratorConfig { stale: true, ..config }, seed);
-            let report = check_columns(&columns, CheckOptions::default());
+        let witness = report.witnesses().next()?.clone();
+        let WitnessReason::NoLinearization {
+            breaking_operation,
+            until,
+            ..
+        } = witness.reason
+        else {
+            return None;
+        };
+        Some(SearchedViolation {
+            seed,
+            columns,
+            witness,
+            breaking_operation,
+            until,
+        })
+    }
 
-            // A stale read of a repeated value may be legal, and only a search names a breaking operation.
-            let Some(witness) = report.witnesses().next() else {
-                continue;
-            };
-            let WitnessReason::NoLinearization {
-                breaking_operation,
-                until,
-                ..
-            } = witness.reason
-            else {
-                continue;
-            };
-            let Some(breaking_operation) = breaking_operation else {
-                seeds_without_breaking_operation.push(seed);
-                continue;
-            };
+    /// Asserts that the abridged timeline shows the breaking operation, and that the violation depends on its response.
+    fn assert_breaking_operation_is_correct(violation: &SearchedViolation) {
+        let SearchedViolation {
+            seed, columns, witness, ..
+        } = violation;
+        let breaking_operation = violation.breaking_operation.unwrap();
 
-            let shown = explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core);
-            assert!(shown.contains(&breaking_operation), "seed {seed}");
-            has_long_witness |= witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS;
+        let shown = explain::timeline_operation_ids(columns, witness, explain::TimelineDetail::Core);
+        assert!(shown.contains(&breaking_operation), "seed {seed}");
 
-            let prefix = prefix_without_response(&columns, breaking_operation, until);
-            let report = check_columns(&prefix, CheckOptions::default());
-            assert_eq!(
-                report.is_linearizable(),
-                Some(true),
-                "seed {seed}: the history should be linearizable without {breaking_operation}"
-            );
+        let prefix = prefix_without_response(columns, breaking_operation, violation.until);
+        let report = check_columns(&prefix, CheckOptions::default());
+        assert_eq!(
+            report.is_linearizable(),
+            Some(true),
+            "seed {seed}: the history should be linearizable without {breaking_operation}"
+        );
+    }
+
+    /// With repeated values, minimization may exceed its budget. The breaking response is still identified correctly
+    /// and shown in the timeline, except for three known seeds.
+    #[test]
+    fn breaking_response_of_long_history_is_identified() {
+        let (identified, unidentified): (Vec<_>, Vec<_>) = (0..40)
+            .filter_map(searched_violation)
+            .partition(|violation| violation.breaking_operation.is_some());
+
+        for violation in &identified {
+            assert_breaking_operation_is_correct(violation);
         }
 
+        let has_long_witness = identified
+            .iter()
+            .any(|violation| violation.witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS);
         assert!(has_long_witness, "at least one witness should be long");
-        assert_eq!(seeds_without_breaking_operation, [11, 14, 21]);
+
+        let unidentified_seeds: Vec<u64> = unidentified.iter().map(|violation| violation.seed).collect();
+        assert_eq!(unidentified_seeds, [11, 14, 21]);
     }
 
     #[test]

@@ -435,19 +435,25 @@ fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), C
             return Err(Conflict::NeverWritten { operation: writer });
         }
 
-        layout.clusters[current as usize].previous = replaced;
-        let rival = std::mem::replace(&mut layout.clusters[replaced as usize].next, current);
+        let rival = layout.clusters[replaced as usize].next;
         if rival != NO_INDEX {
-            let rival_cas = layout.clusters[rival as usize].writer;
-            let replaced_write = layout.clusters[replaced as usize].writer;
-            return Err(Conflict::Fork {
-                // The initial absence has no write.
-                writer: (replaced_write != NO_INDEX).then_some(replaced_write),
-                cas: [rival_cas, writer],
-            });
+            return Err(fork_conflict(layout, replaced, [rival, current]));
         }
+        layout.clusters[current as usize].previous = replaced;
+        layout.clusters[replaced as usize].next = current;
     }
     Ok(())
+}
+
+/// Returns the conflict of two clusters whose cas operations both replaced the value of the cluster `replaced`.
+fn fork_conflict(layout: &ZoneLayout, replaced: u32, successors: [u32; 2]) -> Conflict {
+    let writer_of = |cluster: u32| layout.clusters[cluster as usize].writer;
+    let replaced_write = writer_of(replaced);
+    Conflict::Fork {
+        // The initial absence has no write.
+        writer: (replaced_write != NO_INDEX).then_some(replaced_write),
+        cas: successors.map(writer_of),
+    }
 }
 
 /// Computes the zone of each chain. It is forward if one operation of the chain completes before another is invoked.

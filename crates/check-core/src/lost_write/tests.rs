@@ -107,27 +107,23 @@ fn put_is_lost_if_an_older_value_is_read_later() {
 
 #[test]
 fn concurrent_or_overwritten_put_is_not_lost() {
-    assert_eq!(
-        losses(&[during(0..3, put(1)), during(2..3, put(2)), during(4..5, get(Some(1)))]),
-        [] as [Loss; 0]
-    );
-    assert!(
-        losses(&[
-            during(0..1, put(1)),
-            during(2..3, put(2)),
-            during(4..5, put(3)),
-            during(6..7, get(Some(3)))
-        ])
-        .is_empty()
-    );
-    assert!(
-        losses(&[
-            during(0..1, unknown(put(1))),
-            during(2..3, put(2)),
-            during(4..5, get(Some(1)))
-        ])
-        .is_empty()
-    );
+    let concurrent = [during(0..3, put(1)), during(2..3, put(2)), during(4..5, get(Some(1)))];
+    assert_eq!(losses(&concurrent), [] as [Loss; 0]);
+
+    let overwritten = [
+        during(0..1, put(1)),
+        during(2..3, put(2)),
+        during(4..5, put(3)),
+        during(6..7, get(Some(3))),
+    ];
+    assert!(losses(&overwritten).is_empty());
+
+    let overwritten_by_delayed_put = [
+        during(0..1, unknown(put(1))),
+        during(2..3, put(2)),
+        during(4..5, get(Some(1))),
+    ];
+    assert!(losses(&overwritten_by_delayed_put).is_empty());
 }
 
 #[test]
@@ -290,31 +286,28 @@ fn absence_proves_loss_only_if_no_delete_explains_it() {
 
 #[test]
 fn cas_from_absence_proves_earlier_write_lost() {
-    assert_eq!(
-        losses(&[
-            during(0..1, put(1)),
-            during(2..3, cas(None, 2)),
-            during(4..5, get(Some(2)))
-        ]),
-        [Loss { write: 0, proof: 1 }]
-    );
-    assert_eq!(
-        losses(&[
-            during(0..1, put(1)),
-            during(0..3, cas(None, 2)),
-            during(4..5, get(Some(2)))
-        ]),
-        [Loss { write: 0, proof: 2 }]
-    );
-    assert!(
-        losses(&[
-            during(0..1, put(1)),
-            during(0..3, delete()),
-            during(2..3, cas(None, 2)),
-            during(4..5, get(Some(2)))
-        ])
-        .is_empty()
-    );
+    let cas_after_put = [
+        during(0..1, put(1)),
+        during(2..3, cas(None, 2)),
+        during(4..5, get(Some(2))),
+    ];
+    assert_eq!(losses(&cas_after_put), [Loss { write: 0, proof: 1 }]);
+
+    // The cas may precede the put, so only the read proves the loss.
+    let concurrent_cas = [
+        during(0..1, put(1)),
+        during(0..3, cas(None, 2)),
+        during(4..5, get(Some(2))),
+    ];
+    assert_eq!(losses(&concurrent_cas), [Loss { write: 0, proof: 2 }]);
+
+    let absence_explained_by_delete = [
+        during(0..1, put(1)),
+        during(0..3, delete()),
+        during(2..3, cas(None, 2)),
+        during(4..5, get(Some(2))),
+    ];
+    assert!(losses(&absence_explained_by_delete).is_empty());
 }
 
 /// Returns whether lag explains that n2 reads 17 after n1 has acknowledged 21. `first_writer` has acknowledged 17, and

@@ -133,20 +133,7 @@ impl<'a> ValueFamilies<'a> {
     /// Links every cas to the write of the value that it replaced, and propagates lineage data along these links.
     /// Returns `None` if there is a cycle.
     fn link(&mut self) -> Option<()> {
-        let (roots, children) = self.assign_parents();
-
-        // Visit parents before their children, which inherit the root and the earliest completion.
-        let mut order = roots;
-        let mut next = 0;
-        while let Some(&index) = order.get(next) {
-            next += 1;
-            let ValueNode { root, lineage_end, .. } = self.nodes[index];
-            for &child in &children[index] {
-                self.nodes[child].root = root;
-                self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
-                order.push(child);
-            }
-        }
+        let order = self.inherit_from_parents();
 
         // No root leads to the nodes of a cycle.
         if order.len() < self.nodes.len() {
@@ -160,6 +147,25 @@ impl<'a> ValueFamilies<'a> {
             }
         }
         Some(())
+    }
+
+    /// Assigns each node its parent, from which it inherits the root and the earliest completion. Returns the nodes
+    /// that a root leads to, parents before their children.
+    fn inherit_from_parents(&mut self) -> Vec<usize> {
+        let (roots, children) = self.assign_parents();
+
+        let mut order = roots;
+        let mut next = 0;
+        while let Some(&index) = order.get(next) {
+            next += 1;
+            let ValueNode { root, lineage_end, .. } = self.nodes[index];
+            for &child in &children[index] {
+                self.nodes[child].root = root;
+                self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
+                order.push(child);
+            }
+        }
+        order
     }
 
     /// Sets the parent of each node. Returns the nodes without one, and the children of each node.
@@ -228,11 +234,7 @@ impl<'a> ValueFamilies<'a> {
 
         // The proof either finds a value that cannot follow the write, ...
         let incompatible_nodes = (0..self.nodes.len()).filter(|index| self.proves(write, own, *index));
-        let value_observers = incompatible_nodes.filter_map(|index| {
-            let observers = &self.nodes[index].observers;
-            let first_later = observers.partition_point(|observer| observer.start <= visible_until);
-            observers.get(first_later).copied()
-        });
+        let value_observers = incompatible_nodes.filter_map(|index| self.first_observer_after(index, visible_until));
 
         // ... or finds the key absent, although the write stored a value and no delete can have removed it.
         let wrote_value = own.is_some();
@@ -245,6 +247,13 @@ impl<'a> ValueFamilies<'a> {
         value_observers
             .chain(absence_observers)
             .min_by_key(|observer| (observer.start, observer.id))
+    }
+
+    /// Returns the first operation that was invoked after `instant` and observed the value of the node `index`.
+    fn first_observer_after(&self, index: usize, instant: ScenarioTime) -> Option<&'a Operation> {
+        let observers = &self.nodes[index].observers;
+        let first_later = observers.partition_point(|observer| observer.start <= instant);
+        observers.get(first_later).copied()
     }
 
     /// Returns `true` if `observer` found a state that cannot follow `write`. Assumes that it was invoked after `write`

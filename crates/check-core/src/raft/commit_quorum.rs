@@ -37,6 +37,24 @@ struct Configuration {
     appended: HostSet,
 }
 
+impl Configuration {
+    /// Merges another node's or a later `report` of the same entry into this one.
+    fn merge(&mut self, report: Configuration) {
+        for set in report.voters {
+            if !self.voters.contains(&set) {
+                self.voters.push(set);
+            }
+        }
+
+        // A single report before the entry is applied shows that configurations take effect when appended.
+        self.applied = match (self.applied, report.applied) {
+            (Some(known), Some(reported)) => Some(known.union(reported)),
+            _ => None,
+        };
+        self.appended = self.appended.union(report.appended);
+    }
+}
+
 /// The nodes that hold an entry, and a set of voters in which they are not a majority.
 struct MissingQuorum {
     holders: HostSet,
@@ -113,35 +131,18 @@ impl CommitQuorum {
         // A node that activates configurations on append reports them before it applies them.
         let host_set = HostSet::singleton(host);
         let is_applied = self.applied.get(&host) == Some(&at);
-        let (applied, appended) = if is_applied {
-            (Some(host_set), HostSet::EMPTY)
-        } else {
-            (None, host_set)
+        let report = Configuration {
+            leader: at.into(),
+            voters,
+            applied: is_applied.then_some(host_set),
+            appended: if is_applied { HostSet::EMPTY } else { host_set },
         };
 
         let candidates = self.configurations.entry(at.index).or_default();
-        let Some(known) = candidates.iter_mut().find(|known| known.leader == at.into()) else {
-            candidates.push(Configuration {
-                leader: at.into(),
-                voters,
-                applied,
-                appended,
-            });
-            return;
-        };
-
-        for set in voters {
-            if !known.voters.contains(&set) {
-                known.voters.push(set);
-            }
+        match candidates.iter_mut().find(|known| known.leader == report.leader) {
+            Some(known) => known.merge(report),
+            None => candidates.push(report),
         }
-
-        // A single report before the entry is applied shows that configurations take effect when appended.
-        known.applied = match known.applied {
-            Some(nodes) if is_applied => Some(nodes.union(host_set)),
-            _ => None,
-        };
-        known.appended = known.appended.union(appended);
     }
 
     /// Removes `host` from the `appended` set of each configuration in the given index range. Durable copies of those

@@ -278,27 +278,19 @@ mod tests {
 
     #[test]
     fn uncommitted_or_conflicting_suffix_may_be_truncated() {
+        let committed = at(TERM_1, N1, 1);
         let mut steps = two_entries_first_committed();
-        steps.push((N1, EventKind::Truncate { from: 2 }));
         steps.extend([
+            // n1 truncates the uncommitted entry.
+            (N1, EventKind::Truncate { from: 2 }),
+            // n3 truncates an entry that conflicts with the committed one.
             (N3, append(at(TERM_0, N3, 1), 9)),
             (N3, EventKind::Truncate { from: 1 }),
+            // n2 replaces the committed entry with a snapshot.
+            (N2, EventKind::Commit { upto: committed }),
+            (N2, snapshot_built(committed)),
+            (N2, EventKind::Purge { upto: committed }),
         ]);
-        steps.extend([
-            (
-                N2,
-                EventKind::Commit {
-                    upto: at(TERM_1, N1, 1),
-                },
-            ),
-            (N2, snapshot_built(at(TERM_1, N1, 1))),
-        ]);
-        steps.push((
-            N2,
-            EventKind::Purge {
-                upto: at(TERM_1, N1, 1),
-            },
-        ));
 
         assert_eq!(violated(&steps), []);
     }
@@ -329,7 +321,7 @@ mod tests {
     /// leader.
     #[test]
     fn earlier_leader_may_overwrite_entry_outside_commit_quorum() {
-        let truncates = |term, candidate| {
+        let is_violation_under_leader = |term, candidate| {
             let entry = append(at(TERM_1, N1, 1), 1);
             is_violated(&[
                 (N2, entry),
@@ -347,9 +339,9 @@ mod tests {
             ])
         };
 
-        assert!(!truncates(2, 4));
-        assert!(truncates(3, 2));
-        assert!(truncates(4, 4));
+        assert!(!is_violation_under_leader(TERM_2, N4), "an earlier leader");
+        assert!(is_violation_under_leader(TERM_3, N2), "the leader that committed");
+        assert!(is_violation_under_leader(TERM_3 + 1, N4), "a later leader");
     }
 
     #[test]

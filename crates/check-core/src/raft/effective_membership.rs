@@ -7,6 +7,7 @@
 //! A node's memory may be ahead of its storage, so the two are not compared. By log matching, the last entry of a log
 //! determines all earlier ones, and thus the configuration.
 
+use super::replicas::ReplicaState;
 use super::{ClusterState, LeaderId, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{EventKind, HostId, HostSet, LogPosition, Trace};
@@ -34,16 +35,7 @@ impl LogTree {
             match event.kind {
                 EventKind::Append { at, .. } => {
                     tree.entries.insert(at);
-
-                    let leader = LeaderId::from(at);
-                    if let Some(previous_index) = at.index.checked_sub(1)
-                        && let Some(previous_leader) = cluster.node(event.host).leader_at(previous_index)
-                        && previous_leader < leader
-                    {
-                        // This is the first entry of `leader`.
-                        let predecessor = previous_leader.position(previous_index);
-                        tree.predecessors.entry(leader).or_insert(predecessor);
-                    }
+                    tree.record_predecessor(at, cluster.node(event.host));
                 }
                 EventKind::Members { at, voters, joint, .. } => {
                     let known = tree.voters.entry(at).or_default();
@@ -54,6 +46,18 @@ impl LogTree {
             cluster.apply(event);
         }
         tree
+    }
+
+    /// Records the entry that precedes `at` in the log of `replica`, if `at` is the first entry of its leader.
+    fn record_predecessor(&mut self, at: LogPosition, replica: &ReplicaState) {
+        let leader = LeaderId::from(at);
+        if let Some(previous_index) = at.index.checked_sub(1)
+            && let Some(previous_leader) = replica.leader_at(previous_index)
+            && previous_leader < leader
+        {
+            let predecessor = previous_leader.position(previous_index);
+            self.predecessors.entry(leader).or_insert(predecessor);
+        }
     }
 
     /// Returns the index and the voters of the latest configuration in the log that ends at `last`, or `None` if the

@@ -311,11 +311,9 @@ mod tests {
 
     #[test]
     fn winning_twice_with_one_leader_id_is_detected() {
-        let once = [
-            (N1, vote(TERM_1, N1)),
-            (N2, vote(TERM_1, N1)),
-            (N1, committed_vote(TERM_1, N1)),
-        ];
+        let campaign = (N1, vote(TERM_1, N1));
+        let victory = (N1, committed_vote(TERM_1, N1));
+        let once = [campaign, (N2, vote(TERM_1, N1)), victory];
         let mut twice = once.to_vec();
         twice.extend([(N1, EventKind::Crash), (N1, EventKind::Start)]);
         twice.extend(once);
@@ -323,7 +321,6 @@ mod tests {
         assert!(!violates_election_safety(&once));
         assert!(violates_election_safety(&twice));
 
-        let [campaign, _, victory] = once;
         assert!(
             violates_election_safety(&[campaign, campaign, victory]),
             "votes from two campaigns"

@@ -293,22 +293,21 @@ mod tests {
 
     #[test]
     fn overwrite_discards_suffix_but_identical_append_does_not() {
-        let log = [(N1, append(at(TERM_1, N1, 1), 1)), (N1, append(at(TERM_1, N1, 2), 2))];
+        let first = at(TERM_1, N1, 1);
+        let second = at(TERM_1, N1, 2);
+        let log = [(N1, append(first, 1)), (N1, append(second, 2))];
+        let violated_after_log = |steps: [(u16, EventKind); 2]| violated(&[log, steps].concat());
         let found = |last| (N1, EventKind::FoundLog { last: Some(last) });
 
-        let over = [
-            &log[..],
-            &[(N1, append(at(TERM_2, N2, 1), 3)), found(at(TERM_2, N2, 1))],
-        ]
-        .concat();
-        assert_eq!(violated(&over), []);
+        let replacement = at(TERM_2, N2, 1);
+        let overwrite = [(N1, append(replacement, 3)), found(replacement)];
+        assert_eq!(violated_after_log(overwrite), []);
 
-        let again = [&log[..], &[log[0], found(at(TERM_1, N1, 1))]].concat();
-        assert_eq!(violated(&again), [CheckName::LogDurability]);
+        let identical_append = [(N1, append(first, 1)), found(first)];
+        assert_eq!(violated_after_log(identical_append), [CheckName::LogDurability]);
 
-        let twice = [&log[..], &[found(at(TERM_1, N1, 2)), found(at(TERM_1, N1, 1))]].concat();
         assert_eq!(
-            violated(&twice),
+            violated_after_log([found(second), found(first)]),
             [CheckName::LogDurability],
             "a recovered entry must not disappear"
         );

@@ -339,23 +339,20 @@ mod tests {
     }
 
     #[test]
-    fn log_without_appends_is_checked_only_for_applied_entries() {
-        let applied = [
-            (N1, apply(at(TERM_0, NOBODY, 1), 10)),
-            (N2, apply(at(TERM_0, NOBODY, 1), 10)),
-        ];
-        assert_eq!(violated(&applied), []);
+    fn applied_entries_and_votes_are_checked_without_appends() {
+        let position = at(TERM_0, NOBODY, 1);
+        let apply_entry = apply(position, 10);
+        let apply_other_payload = apply(position, 11);
+        assert_eq!(violated(&[(N1, apply_entry), (N2, apply_entry)]), []);
 
-        let other = apply(at(TERM_0, NOBODY, 1), 11);
-        let promise = vote(TERM_2, N1);
-        let lower = vote(TERM_1, N2);
+        let divergence_then_lower_vote = [
+            (N1, apply_entry),
+            (N2, apply_other_payload),
+            (N1, vote(TERM_2, N1)),
+            (N1, vote(TERM_1, N2)),
+        ];
         assert_eq!(
-            violated(&[
-                (N1, apply(at(TERM_0, NOBODY, 1), 10)),
-                (N2, other),
-                (N1, promise),
-                (N1, lower)
-            ]),
+            violated(&divergence_then_lower_vote),
             [
                 CheckName::StateMachineSafety,
                 CheckName::CommittedImmutable,

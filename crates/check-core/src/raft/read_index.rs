@@ -305,18 +305,20 @@ mod tests {
         const FINAL_READ: u64 = 3;
         let read_on_n2 = [invoke(FINAL_READ), acknowledge(N2, FINAL_READ)];
 
+        let mut first_acknowledged = vec![lead(N1), lead(N2), invoke(WRITE), invoke(SECOND_WRITE)];
+        first_acknowledged.extend(apply_write(N1));
+        first_acknowledged.push(acknowledge(N1, WRITE));
+
         // A read that starts at the instant of an acknowledgement need not see that write.
-        let mut steps = vec![lead(N1), lead(N2), invoke(WRITE), invoke(SECOND_WRITE)];
-        steps.extend(apply_write(N1));
-        steps.push(acknowledge(N1, WRITE));
-        assert!(!is_stale_if_concurrent(&steps, &read_on_n2));
+        assert!(!is_stale_if_concurrent(&first_acknowledged, &read_on_n2));
 
         // If it starts at the instant of a second acknowledgement, it must see the first write.
         let second_index = 2;
-        steps.extend(effect(N1, SECOND_WRITE, second_index));
+        let mut n1_has_both = first_acknowledged;
+        n1_has_both.extend(effect(N1, SECOND_WRITE, second_index));
         let second_ack = [acknowledge(N1, SECOND_WRITE)];
-        let n2_lacks_both = [&steps[..], &second_ack].concat();
-        let n2_lacks_second = [&steps[..], &apply_write(N2), &second_ack].concat();
+        let n2_lacks_both = [&n1_has_both[..], &second_ack].concat();
+        let n2_lacks_second = [&n1_has_both[..], &apply_write(N2), &second_ack].concat();
         assert!(is_stale_if_concurrent(&n2_lacks_both, &read_on_n2));
         assert!(!is_stale_if_concurrent(&n2_lacks_second, &read_on_n2));
 

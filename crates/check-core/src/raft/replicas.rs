@@ -349,24 +349,19 @@ mod tests {
     #[test]
     fn entries_already_reported_are_not_newly_committed() {
         let mut cluster = ClusterState::default();
-        let entries = (1..=3).map(|index| (N1, append(at(TERM_1, N1, index), index)));
-        let steps: Vec<_> = entries
-            .chain([(
-                N1,
-                EventKind::Commit {
-                    upto: at(TERM_1, N1, 1),
-                },
-            )])
-            .collect();
+        let position = |index| at(TERM_1, N1, index);
+        let steps = [
+            (N1, append(position(1), 1)),
+            (N1, append(position(2), 2)),
+            (N1, append(position(3), 3)),
+            (N1, EventKind::Commit { upto: position(1) }),
+        ];
         for event in &trace(&steps).events {
             cluster.apply(event);
         }
 
-        let newly_committed: Vec<_> = cluster.newly_committed(n(1), at(TERM_1, N1, 3)).collect();
-        assert_eq!(
-            newly_committed,
-            [(at(TERM_1, N1, 2), Some(2)), (at(TERM_1, N1, 3), Some(3))]
-        );
+        let newly_committed: Vec<_> = cluster.newly_committed(n(1), position(3)).collect();
+        assert_eq!(newly_committed, [(position(2), Some(2)), (position(3), Some(3))]);
     }
 
     #[test]

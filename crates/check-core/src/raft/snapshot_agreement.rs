@@ -180,16 +180,19 @@ mod tests {
             [],
             "not offered for comparison"
         );
+    }
 
-        let restart = [(N1, EventKind::Crash), (N1, EventKind::Start)];
+    #[test]
+    fn snapshot_rebuilt_after_restart_must_be_equal() {
         let rebuilt = |state| {
             [
-                &[built(N1, INDEX, Some(STATE_A))][..],
-                &restart,
-                &[built(N1, INDEX, Some(state))],
+                built(N1, INDEX, Some(STATE_A)),
+                (N1, EventKind::Crash),
+                (N1, EventKind::Start),
+                built(N1, INDEX, Some(state)),
             ]
-            .concat()
         };
+
         assert_eq!(violated(&rebuilt(STATE_A)), []);
         assert_eq!(
             violated(&rebuilt(STATE_B)),
@@ -212,7 +215,10 @@ mod tests {
             violated(&[on_disk(N1, INDEX, STATE_A), on_disk(N2, INDEX, STATE_B)]),
             [CheckName::SnapshotAgreement]
         );
+    }
 
+    #[test]
+    fn snapshot_must_equal_disk_state_at_its_index() {
         assert_eq!(
             violated(&[on_disk(N1, INDEX, STATE_A), built(N1, INDEX, Some(STATE_A))]),
             []

@@ -62,7 +62,11 @@ impl StateMachineSafety {
         }
         machine.last = Some(at.index);
         machine.max_applied = machine.max_applied.max(at.index);
+        self.check_agreement(event, at, payload)
+    }
 
+    /// Checks that the entry equals the first one that any node applied at its index.
+    fn check_agreement(&mut self, event: &Event, at: LogPosition, payload: u64) -> Option<Violation> {
         let leader = LeaderId::from(at);
         let entry = LogEntry { leader, payload };
         let (first, first_node) = *self.applied.entry(at.index).or_insert((entry, event.host));
@@ -234,7 +238,7 @@ mod tests {
             !violates_state_machine_safety(&[before, after].concat())
         };
 
-        let mut restarted = vec![
+        let restarted = vec![
             apply_index(1),
             apply_index(2),
             (N1, EventKind::Crash),
@@ -255,9 +259,10 @@ mod tests {
         );
 
         // If n2 has built a snapshot up to index 3 beforehand, n1 may have received it.
-        restarted.insert(0, (N2, snapshot_built(at(TERM_1, N1, 3))));
-        assert!(is_legal(&restarted, &[restore_index(3), apply_index(4)]));
-        assert!(!is_legal(&restarted, &[restore_index(4), apply_index(5)]));
+        let mut with_snapshot = vec![(N2, snapshot_built(at(TERM_1, N1, 3)))];
+        with_snapshot.extend(restarted);
+        assert!(is_legal(&with_snapshot, &[restore_index(3), apply_index(4)]));
+        assert!(!is_legal(&with_snapshot, &[restore_index(4), apply_index(5)]));
     }
 
     #[test]

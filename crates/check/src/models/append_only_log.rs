@@ -369,15 +369,18 @@ impl<'a> LogHistory<'a> {
         appended.chain(read)
     }
 
-    /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
-    /// evidence if two responses conflict.
-    fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
-        // Bound the index so that a bogus one cannot exhaust memory.
+    /// Returns a bound on the length of the log, which keeps a bogus index from exhausting memory.
+    fn max_length(&self) -> usize {
         let append_count = self.appends.len();
         let plausible_end = |read: &Read| read.from.min(append_count) + read.records.len();
         let furthest_read_end = self.reads.iter().map(plausible_end).max().unwrap_or(0);
-        let max_length = furthest_read_end.max(append_count);
+        furthest_read_end.max(append_count)
+    }
 
+    /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
+    /// evidence if two responses conflict.
+    fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
+        let max_length = self.max_length();
         let mut slots: Vec<Slot> = Vec::new();
         let mut by_record: Vec<Option<Sighting>> = vec![None; self.values.names.len()];
         for sighting in self.sightings() {

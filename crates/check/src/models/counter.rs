@@ -366,28 +366,12 @@ impl<'a> CounterHistory<'a> {
         for op_id in events.not_failed() {
             let operation = events.operations[op_id];
             if &*operation.f == "add" {
-                match operation.update_value() {
-                    Edn::Integer(0) => {}
-                    &Edn::Integer(amount) => counter.adds.push(IndexedAmount { op_id, amount }),
-                    other => return events.reject_value(op_id, "an integer amount to add", other),
-                }
-
-                // An add that returns a total also counts as a read.
-                if returns_totals
-                    && events.is_ok(op_id)
-                    && let Edn::Integer(amount) = operation.result
-                {
-                    counter.reads.push(IndexedAmount { op_id, amount });
-                    counter.adds_with_total.push(op_id);
+                counter.push_add(events, op_id)?;
+                if returns_totals && events.is_ok(op_id) {
+                    counter.push_returned_total(op_id, &operation.result);
                 }
             } else if events.is_ok(op_id) {
-                let amount = match &operation.result {
-                    Edn::Integer(sum) => *sum,
-                    // The counter may be absent before the first add.
-                    Edn::Nil => 0,
-                    other => return events.reject_value(op_id, "a counter read to return an integer", other),
-                };
-                counter.reads.push(IndexedAmount { op_id, amount });
+                counter.push_read(events, op_id)?;
             }
         }
 
@@ -397,6 +381,34 @@ impl<'a> CounterHistory<'a> {
             }
             _ => Ok(counter),
         }
+    }
+
+    fn push_add(&mut self, events: &KeyEvents, op_id: usize) -> Result<(), FormatError> {
+        match events.operations[op_id].update_value() {
+            Edn::Integer(0) => {}
+            &Edn::Integer(amount) => self.adds.push(IndexedAmount { op_id, amount }),
+            other => return events.reject_value(op_id, "an integer amount to add", other),
+        }
+        Ok(())
+    }
+
+    /// Records the add `op_id` as a read too, if its `result` is a total.
+    fn push_returned_total(&mut self, op_id: usize, result: &Edn) {
+        if let Edn::Integer(amount) = *result {
+            self.reads.push(IndexedAmount { op_id, amount });
+            self.adds_with_total.push(op_id);
+        }
+    }
+
+    fn push_read(&mut self, events: &KeyEvents, op_id: usize) -> Result<(), FormatError> {
+        let amount = match &events.operations[op_id].result {
+            Edn::Integer(sum) => *sum,
+            // The counter may be absent before the first add.
+            Edn::Nil => 0,
+            other => return events.reject_value(op_id, "a counter read to return an integer", other),
+        };
+        self.reads.push(IndexedAmount { op_id, amount });
+        Ok(())
     }
 
     fn overflows(&self) -> bool {
@@ -733,6 +745,12 @@ struct Positions {
     last: usize,
 }
 
+impl Positions {
+    fn is_empty(self) -> bool {
+        self.first > self.last
+    }
+}
+
 impl<'a> Windows<'a> {
     /// Finds, for each count, the last-invoked read of at most that count and the first-completed read of at least that
     /// count. `reads` must be within their bounds.
@@ -741,21 +759,26 @@ impl<'a> Windows<'a> {
         reads.sort_by_key(|read| (read.amount, timeline.start(read.op_id)));
         let max = reads.last().map_or(0, |read| read.amount) as usize;
 
+        Windows {
+            timeline,
+            max,
+            last_invoked: Self::last_invoked_reads(timeline, &reads, max),
+            first_completed: Self::first_completed_reads(timeline, &reads, max),
+        }
+    }
+
+    /// Returns, for each count up to `max`, the last-invoked read that returned at most that count.
+    fn last_invoked_reads(timeline: &OperationTimeline, reads: &[IndexedAmount], max: usize) -> Vec<Option<usize>> {
         // First consider only the reads that returned exactly each count.
         let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
-        // The extra element stands for the counts above `max`, which no read returned.
-        let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
-        for IndexedAmount { op_id, amount } in reads {
+        for &IndexedAmount { op_id, amount } in reads {
             let sum = amount as usize;
             if last_invoked[sum].is_none_or(|known| timeline.start(known) < timeline.start(op_id)) {
                 last_invoked[sum] = Some(op_id);
             }
-            if first_completed[sum].is_none_or(|known| timeline.end(op_id) < timeline.end(known)) {
-                first_completed[sum] = Some(op_id);
-            }
         }
 
-        // Then include the lower and the higher counts, respectively.
+        // Then include the lower counts.
         for sum in 1..=max {
             let candidates = [last_invoked[sum - 1], last_invoked[sum]];
             last_invoked[sum] = candidates
@@ -763,6 +786,21 @@ impl<'a> Windows<'a> {
                 .flatten()
                 .max_by_key(|op_id| timeline.start(*op_id));
         }
+        last_invoked
+    }
+
+    /// Returns, for each count up to `max + 1`, the first-completed read that returned at least that count.
+    fn first_completed_reads(timeline: &OperationTimeline, reads: &[IndexedAmount], max: usize) -> Vec<Option<usize>> {
+        // First consider only the reads that returned exactly each count.
+        let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
+        for &IndexedAmount { op_id, amount } in reads {
+            let sum = amount as usize;
+            if first_completed[sum].is_none_or(|known| timeline.end(op_id) < timeline.end(known)) {
+                first_completed[sum] = Some(op_id);
+            }
+        }
+
+        // Then include the higher counts.
         for sum in (0..=max).rev() {
             let candidates = [first_completed[sum], first_completed[sum + 1]];
             first_completed[sum] = candidates
@@ -770,13 +808,7 @@ impl<'a> Windows<'a> {
                 .flatten()
                 .min_by_key(|op_id| timeline.end(*op_id));
         }
-
-        Windows {
-            timeline,
-            max,
-            last_invoked,
-            first_completed,
-        }
+        first_completed
     }
 
     fn start(&self, position: usize) -> u64 {
@@ -803,7 +835,7 @@ impl<'a> Windows<'a> {
     /// fall within it.
     fn assign(&self, adds: &[IndexedAmount]) -> Result<(), Positions> {
         let mut ranges: Vec<Positions> = adds.iter().map(|add| self.positions_of(add.op_id)).collect();
-        if let Some(empty) = ranges.iter().find(|range| range.first > range.last) {
+        if let Some(empty) = ranges.iter().find(|range| range.is_empty()) {
             return Err(*empty);
         }
         ranges.sort();

@@ -60,6 +60,61 @@ enum Holder {
     },
 }
 
+impl Lock {
+    /// Returns `true` if there is no holder, or if its lease may have expired before the operation returned.
+    fn may_be_free(&self, holder: Holder, times: &OperationTimes) -> bool {
+        match holder {
+            Holder::Free => true,
+            Holder::Held { until, .. } => {
+                self.lease.is_some() && times.returned.is_none_or(|returned| returned >= until)
+            }
+        }
+    }
+
+    /// Returns the state after an acquire, or `None` if it cannot have this response.
+    fn acquire(&self, state: LockState, response: Option<LockResponse>, times: &OperationTimes) -> Option<LockState> {
+        let may_be_free = self.may_be_free(state.holder, times);
+        let is_fresh = |token: u64| state.max_token.is_none_or(|max_token| token > max_token);
+        let until = self.lease.map_or(ScenarioTime::NEVER, |lease| times.called + lease);
+
+        match response {
+            Some(LockResponse::Granted { token }) if may_be_free && is_fresh(token) => Some(LockState {
+                max_token: Some(token),
+                holder: Holder::Held {
+                    token: Some(token),
+                    until,
+                },
+            }),
+            Some(LockResponse::Busy) if state.holder != Holder::Free => Some(state),
+            // The response was lost, so the lock is granted with an unknown token.
+            None if may_be_free => Some(LockState {
+                holder: Holder::Held { token: None, until },
+                ..state
+            }),
+            _ => None,
+        }
+    }
+
+    /// Returns the state after a release, or `None` if it cannot have this response.
+    fn release(
+        &self,
+        state: LockState,
+        presented_token: u64,
+        response: Option<LockResponse>,
+        times: &OperationTimes,
+    ) -> Option<LockState> {
+        let is_holder = matches!(state.holder, Holder::Held { token, .. } if token == Some(presented_token));
+        match response {
+            None | Some(LockResponse::Released) if is_holder => Some(LockState {
+                holder: Holder::Free,
+                ..state
+            }),
+            Some(LockResponse::NotHeld) if !is_holder || self.may_be_free(state.holder, times) => Some(state),
+            _ => None,
+        }
+    }
+}
+
 impl Model for Lock {
     type State = LockState;
     type Op = LockOp;
@@ -89,40 +144,14 @@ impl Model for Lock {
         ret: Option<&LockResponse>,
         times: OperationTimes,
     ) -> Vec<LockState> {
-        let is_held = state.holder != Holder::Free;
-        let is_held_with =
-            |presented: u64| matches!(state.holder, Holder::Held { token, .. } if token == Some(presented));
-        let may_be_free = match state.holder {
-            Holder::Free => true,
-            // The lease may have expired before the operation returned.
-            Holder::Held { until, .. } => {
-                self.lease.is_some() && times.returned.is_none_or(|returned| returned >= until)
-            }
+        let after = match *op {
+            LockOp::Acquire => self.acquire(*state, ret.copied(), &times),
+            LockOp::Release { token } => self.release(*state, token, ret.copied(), &times),
         };
-        let is_fresh = |token: u64| state.max_token.is_none_or(|max_token| token > max_token);
-
-        let new_lease_end = self.lease.map_or(ScenarioTime::NEVER, |lease| times.called + lease);
-        let new_holder = |token| Holder::Held {
-            token,
-            until: new_lease_end,
-        };
-
-        let mut after = *state;
-        match (*op, ret.copied()) {
-            (LockOp::Acquire, Some(LockResponse::Granted { token })) if may_be_free && is_fresh(token) => {
-                after.max_token = Some(token);
-                after.holder = new_holder(Some(token));
-            }
-            (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => {}
-            // The lock was granted, with an unknown token.
-            (LockOp::Acquire, None) if may_be_free => after.holder = new_holder(None),
-            (LockOp::Release { token }, None | Some(LockResponse::Released)) if is_held_with(token) => {
-                after.holder = Holder::Free
-            }
-            (LockOp::Release { token }, Some(LockResponse::NotHeld)) if may_be_free || !is_held_with(token) => {}
-            _ => return Vec::new(),
+        match after {
+            Some(after) => vec![after],
+            None => Vec::new(),
         }
-        vec![after]
     }
 
     fn is_permanently_illegal(&self, state: &LockState, _: &LockOp, ret: &LockResponse) -> bool {

@@ -311,18 +311,22 @@ impl<'a> SetHistory<'a> {
         }
 
         let added: BTreeMap<u32, usize> = self.adds.iter().map(|add| (add.element, add.op_id)).collect();
-        let has_repeated_adds = added.len() < self.adds.len();
-        let mut violation = self.find_unexpected(&added);
-        if violation.is_none() && !has_repeated_adds {
-            violation = self.order_violation(&added);
-        }
-
-        match violation {
-            Some(evidence) => ModelVerdict::Invalid(vec![ViolationEvidence {
+        let invalid = |evidence: ViolationEvidence| {
+            ModelVerdict::Invalid(vec![ViolationEvidence {
                 explained_by: self.weaker_model(&added),
                 ..evidence
-            }]),
-            None if has_repeated_adds => self.search(budget),
+            }])
+        };
+        if let Some(evidence) = self.find_unexpected(&added) {
+            return invalid(evidence);
+        }
+
+        let has_repeated_adds = added.len() < self.adds.len();
+        if has_repeated_adds {
+            return self.search(budget);
+        }
+        match self.order_violation(&added) {
+            Some(evidence) => invalid(evidence),
             None => ModelVerdict::Valid,
         }
     }

@@ -307,21 +307,23 @@ fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
         .find_map(|pair| check_handover(events, pair[0], pair[1]))
 }
 
+/// Returns the indices of the releases that did not fail.
+fn possible_releases(events: &KeyEvents) -> impl Iterator<Item = usize> {
+    let is_release =
+        |operation: &RawOperation| &*operation.f == "release" && operation.completion != CompletionType::Fail;
+    (0..events.operations.len()).filter(move |&index| is_release(events.operations[index]))
+}
+
 /// Returns evidence if the acquire `second` followed the acquire `first`, and no release can lie between them.
 fn check_handover(events: &KeyEvents, first: usize, second: usize) -> Option<ViolationEvidence> {
     if events.start(second) <= events.end(first) {
         return None;
     }
 
-    let is_release =
-        |operation: &RawOperation| &*operation.f == "release" && operation.completion != CompletionType::Fail;
-    let mut releases = (0..events.operations.len()).filter(|&index| is_release(events.operations[index]));
-
     // The holder's next release may have come in time.
     let holder = events.operations[first].process;
-    let own_release = releases
-        .clone()
-        .find(|&release| release >= first && events.operations[release].process == holder);
+    let own_release =
+        possible_releases(events).find(|&release| release >= first && events.operations[release].process == holder);
     if own_release.is_some_and(|release| events.start(release) <= events.end(second)) {
         return None;
     }
@@ -329,10 +331,20 @@ fn check_handover(events: &KeyEvents, first: usize, second: usize) -> Option<Vio
     // A release by any other client also frees the lock.
     let may_lie_between =
         |release: usize| events.start(release) < events.end(second) && events.end(release) > events.start(first);
-    if releases.any(may_lie_between) {
+    if possible_releases(events).any(may_lie_between) {
         return None;
     }
 
+    Some(describe_concurrent_holders(events, first, second, own_release))
+}
+
+/// Explains that the acquire `second` succeeded between the acquire `first` and its holder's `own_release`, if any.
+fn describe_concurrent_holders(
+    events: &KeyEvents,
+    first: usize,
+    second: usize,
+    own_release: Option<usize>,
+) -> ViolationEvidence {
     let outcome = match own_release {
         Some(release) => format!("released it only later ({})", events.location(release)),
         None => "never released it".to_owned(),
@@ -343,5 +355,5 @@ fn check_handover(events: &KeyEvents, first: usize, second: usize) -> Option<Vio
         events.describe(first)
     );
     let operations: Vec<usize> = [first, second].into_iter().chain(own_release).collect();
-    Some(ViolationEvidence::new(message, &operations))
+    ViolationEvidence::new(message, &operations)
 }

@@ -56,24 +56,37 @@ impl Model for KeyValue {
     }
 }
 
+/// Returns the call that `op` and its response describe, or `None` if the response does not match the request.
+fn to_call(op: Op, response: Option<&Response>) -> Option<RegisterCall> {
+    match (op, response) {
+        (Op::Get { .. }, None) => Some(RegisterCall::Get(None)),
+        (Op::Get { .. }, Some(Response::Value(seen))) => Some(RegisterCall::Get(*seen)),
+        (Op::Put { value, .. }, None | Some(Response::Done)) => Some(RegisterCall::Put(value)),
+        (Op::Delete { .. }, None | Some(Response::Done)) => Some(RegisterCall::Delete),
+        (Op::Cas { expected, new, .. }, None | Some(Response::Swapped)) => Some(RegisterCall::Cas { expected, new }),
+        // A cas that did not match is a read.
+        (Op::Cas { expected, .. }, Some(Response::Mismatch { found })) if *found != expected => {
+            Some(RegisterCall::Get(*found))
+        }
+        _ => None,
+    }
+}
+
+/// Returns `true` if a get, put or cas has a value in the range reserved for interned IDs.
+fn has_reserved_value(call: RegisterCall) -> bool {
+    let is_reserved = |value: u64| value >= InternTable::FIRST_ID;
+    match call {
+        RegisterCall::Get(Some(value)) | RegisterCall::Put(value) => is_reserved(value),
+        RegisterCall::Cas { expected, new } => expected.is_some_and(is_reserved) || is_reserved(new),
+        _ => false,
+    }
+}
+
 /// Converts an invocation to a row. Returns `None` if the response does not match the request, or if a value is in the
 /// range reserved for interned IDs.
 fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow> {
-    let (call, max_value) = match (*invocation.op, invocation.ret) {
-        (Op::Get { .. }, None) => (RegisterCall::Get(None), None),
-        (Op::Get { .. }, Some(Response::Value(seen))) => (RegisterCall::Get(*seen), *seen),
-        (Op::Put { value, .. }, None | Some(Response::Done)) => (RegisterCall::Put(value), Some(value)),
-        (Op::Delete { .. }, None | Some(Response::Done)) => (RegisterCall::Delete, None),
-        (Op::Cas { expected, new, .. }, None | Some(Response::Swapped)) => {
-            (RegisterCall::Cas { expected, new }, expected.max(Some(new)))
-        }
-        // A cas that did not match is a read.
-        (Op::Cas { expected, .. }, Some(Response::Mismatch { found })) if *found != expected => {
-            (RegisterCall::Get(*found), *found)
-        }
-        _ => return None,
-    };
-    if max_value.is_some_and(|value| value >= InternTable::FIRST_ID) {
+    let call = to_call(*invocation.op, invocation.ret)?;
+    if has_reserved_value(call) {
         return None;
     }
 

@@ -73,11 +73,11 @@ fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStr
     // Some operations take much longer than others.
     let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
     let start = ScenarioTime::from_nanos(instant - random.random_range(0..longest));
-    let end = ScenarioTime::from_nanos(instant + random.random_range(0..longest));
+    let response_time = ScenarioTime::from_nanos(instant + random.random_range(0..longest));
     let end = if completion == CompletionType::Info {
         ScenarioTime::NEVER
     } else {
-        end
+        response_time
     };
 
     RawOperation {

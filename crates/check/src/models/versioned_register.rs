@@ -82,10 +82,7 @@ struct VersionedHistory<'a> {
 /// Looks for violations that follow from the versions alone, and uses the search only if some versions are unknown.
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let register = VersionedHistory::from_events(events)?;
-    let is_observation = |update: &VersionedOp| {
-        events.is_ok(update.index) && (update.version.is_some() || matches!(update.kind, OpKind::Cas { .. }))
-    };
-    if register.reads.is_empty() && !register.updates.iter().any(is_observation) {
+    if !register.has_observation() {
         return Ok(ModelVerdict::Inconclusive(
             "no response reveals the contents of the register".to_owned(),
         ));
@@ -104,11 +101,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         return Ok(ModelVerdict::Invalid(vec![evidence]));
     }
 
-    // The search is needed unless every version has a known creator, and every response has a version.
-    let newest = register.operations().filter_map(|seen| seen.version).max().unwrap_or(0);
-    let lacks_version = |seen: &VersionedOp| seen.version.is_none() && events.is_ok(seen.index);
-    let all_creators_known = creators.len() as u64 == newest;
-    if all_creators_known && !register.operations().any(lacks_version) {
+    if register.are_all_versions_known(&creators) {
         return Ok(ModelVerdict::Valid);
     }
     Ok(register.search(creators, budget))
@@ -158,32 +151,53 @@ impl<'a> VersionedHistory<'a> {
                 continue;
             }
 
-            let (version, value) = split_version(events, index)?;
-            let (kind, value) = match (f, value) {
-                ("read", value) => (OpKind::Read, value),
-                ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
-                    let expected = register.intern(&pair[0]);
-                    (OpKind::Cas { expected }, &pair[1])
-                }
-                ("cas", other) => {
-                    return events.reject_value(index, "the value of a cas to be [version [old new]]", other);
-                }
-                (_, value) => (OpKind::Write, value),
-            };
-
-            let value = register.intern(value);
-            let operation = VersionedOp {
-                index,
-                version,
-                value,
-                kind,
-            };
-            match kind {
+            let operation = register.parse_operation(index)?;
+            match operation.kind {
                 OpKind::Read => register.reads.push(operation),
                 OpKind::Write | OpKind::Cas { .. } => register.updates.push(operation),
             }
         }
         Ok(register)
+    }
+
+    /// Converts the operation at `index`, and interns its values.
+    fn parse_operation(&mut self, index: usize) -> Result<VersionedOp, FormatError> {
+        let events = self.events;
+        let (version, payload) = split_version(events, index)?;
+        let operation = |kind, value| VersionedOp {
+            index,
+            version,
+            value,
+            kind,
+        };
+
+        match (&*events.operations[index].f, payload) {
+            ("read", _) => Ok(operation(OpKind::Read, self.intern(payload))),
+            ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
+                let expected = self.intern(&pair[0]);
+                let new = self.intern(&pair[1]);
+                Ok(operation(OpKind::Cas { expected }, new))
+            }
+            ("cas", _) => events.reject_value(index, "the value of a cas to be [version [old new]]", payload),
+            _ => Ok(operation(OpKind::Write, self.intern(payload))),
+        }
+    }
+
+    /// Returns `true` if any response reveals a version or a value of the register.
+    fn has_observation(&self) -> bool {
+        let events = self.events;
+        let is_observation = |update: &VersionedOp| {
+            events.is_ok(update.index) && (update.version.is_some() || matches!(update.kind, OpKind::Cas { .. }))
+        };
+        !self.reads.is_empty() || self.updates.iter().any(is_observation)
+    }
+
+    /// Returns `true` if every version has a known creator, and every response has a version.
+    fn are_all_versions_known(&self, creators: &BTreeMap<u64, VersionedOp>) -> bool {
+        let newest = self.operations().filter_map(|seen| seen.version).max().unwrap_or(0);
+        let lacks_version = |seen: &VersionedOp| seen.version.is_none() && self.events.is_ok(seen.index);
+        let all_creators_known = creators.len() as u64 == newest;
+        all_creators_known && !self.operations().any(lacks_version)
     }
 
     fn intern(&mut self, value: &Edn) -> Option<u32> {
@@ -273,13 +287,13 @@ impl<'a> VersionedHistory<'a> {
         let version = cas.version?;
         let previous = version.checked_sub(1)?;
         let witness = held.get(&previous);
-        let value = match (previous, witness) {
+        let previous_value = match witness {
             // The register is empty before the first update.
-            (0, _) => None,
-            (_, Some(witness)) => witness.value,
-            (_, None) => return None,
+            _ if previous == 0 => None,
+            Some(witness) => witness.value,
+            None => return None,
         };
-        if value == expected {
+        if previous_value == expected {
             return None;
         }
 
@@ -289,7 +303,7 @@ impl<'a> VersionedHistory<'a> {
             self.events.describe(cas.index),
             self.name(expected),
             self.name(cas.value),
-            self.name(value)
+            self.name(previous_value)
         );
         let operations = match witness {
             Some(witness) => vec![witness.index, cas.index],
@@ -331,15 +345,7 @@ impl<'a> VersionedHistory<'a> {
                 if let Some(older) = last_invoked
                     && events.end(newer.index) < events.start(older.index)
                 {
-                    let verb = if newer.is_read { "read" } else { "created" };
-                    let message = format!(
-                        "{} had {verb} version {}, but afterwards {} saw version {}",
-                        events.describe(newer.index),
-                        newer.version,
-                        events.describe(older.index),
-                        older.version
-                    );
-                    return Some(ViolationEvidence::new(message, &[newer.index, older.index]));
+                    return Some(self.describe_reversed_order(newer, older));
                 }
             }
 
@@ -347,6 +353,20 @@ impl<'a> VersionedHistory<'a> {
             last_invoked = candidates.max_by_key(|ordered| events.start(ordered.index));
         }
         None
+    }
+
+    /// Explains that the operation with the `newer` version completed before the one with the `older` was invoked.
+    fn describe_reversed_order(&self, newer: &Ordered, older: &Ordered) -> ViolationEvidence {
+        let events = self.events;
+        let verb = if newer.is_read { "read" } else { "created" };
+        let message = format!(
+            "{} had {verb} version {}, but afterwards {} saw version {}",
+            events.describe(newer.index),
+            newer.version,
+            events.describe(older.index),
+            older.version
+        );
+        ViolationEvidence::new(message, &[newer.index, older.index])
     }
 
     fn search(&self, creators: BTreeMap<u64, VersionedOp>, budget: SearchBudget) -> ModelVerdict {

@@ -19,7 +19,7 @@ pub(crate) fn run_case_study(
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
     let case = &case.shuffled(seed);
-    let (mut cause, mut fix) = steps.validate(case).map_err(usage_error)?;
+    let (cause, fix) = steps.validate(case).map_err(usage_error)?;
     let is_first_step = *steps == CaseStudySteps::default();
     let is_interactive = is_first_step && !terminal.json && std::io::stdin().is_terminal();
 
@@ -35,19 +35,15 @@ pub(crate) fn run_case_study(
     print_view(&view, terminal);
 
     if is_interactive {
-        prompt_for_evidence(case, &mut view, terminal)?;
-        let choice = prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?;
-        cause = Some(choice);
+        solve_interactively(case, &mut view, terminal)?;
+        return Ok(CommandStatus::Expected);
     }
+
     if let Some(cause) = cause {
         view.choose_cause(cause);
         print_view(&view, terminal);
     }
 
-    if is_interactive {
-        let choice = prompt(terminal, "Fix: ", |text| parse_choice(text, case.fix.choices.len()))?;
-        fix = Some(choice);
-    }
     if let Some(fix) = fix {
         with_progress(terminal, run_count, |_| view.choose_fix(fix))?;
         print_view(&view, terminal);
@@ -57,6 +53,25 @@ pub(crate) fn run_case_study(
     }
 
     Ok(CommandStatus::Expected)
+}
+
+/// Prompts for the evidence, the cause and the fix in turn, and shows the result of each step.
+fn solve_interactively(
+    case: &CaseStudy,
+    view: &mut CaseStudyView<'_>,
+    terminal: &mut Terminal,
+) -> Result<(), CliError> {
+    prompt_for_evidence(case, view, terminal)?;
+
+    let cause = prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?;
+    view.choose_cause(cause);
+    print_view(view, terminal);
+
+    let fix = prompt(terminal, "Fix: ", |text| parse_choice(text, case.fix.choices.len()))?;
+    let run_count = 1;
+    with_progress(terminal, run_count, |_| view.choose_fix(fix))?;
+    print_view(view, terminal);
+    Ok(())
 }
 
 fn print_view(view: &CaseStudyView<'_>, terminal: &mut Terminal) {

@@ -144,9 +144,9 @@ impl GradeRow {
 impl GradeArgs {
     /// Grades every file. The exit code is 0 if all files were scored, and 1 otherwise.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let files = find_submissions(&self.directory)?;
-        ensure_no_overwrite(&files, &[("--html", &self.html)])?;
-        if files.is_empty() {
+        let paths = find_submissions(&self.directory)?;
+        ensure_no_overwrite(&paths, &[("--html", &self.html)])?;
+        if paths.is_empty() {
             let dir = self.directory.display();
             return Err(CliError::input(format!(
                 "no .json files found in {dir}; create a submission with `{} lesson NAME --student ID`",
@@ -158,7 +158,7 @@ impl GradeArgs {
             .into_iter()
             .map(|lesson_file| (lesson_file.name.clone(), lesson_file))
             .collect();
-        let files: Vec<SubmissionFile> = files.into_iter().map(SubmissionFile::read).collect();
+        let files: Vec<SubmissionFile> = paths.into_iter().map(SubmissionFile::read).collect();
         let rows = with_progress(terminal, files.len(), |on_progress| -> Result<_, CliError> {
             let mut rows = Vec::new();
             for file in &files {
@@ -398,18 +398,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
         .map_err(|error| csv_error(&error))?;
 
     for row in rows {
-        let number = |number: Option<usize>| number.map_or(String::new(), |number| number.to_string());
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
-        let cells = [
-            text(&row.student),
-            text(&row.lesson),
-            number(row.score),
-            number(row.max_score),
-            text(&row.answer),
-            row.state.to_string(),
-            text(&row.reason),
-            row.file.clone(),
-        ];
+        let cells = csv_cells(row);
         writer
             .write_record(cells.map(|text: String| escape_spreadsheet_cell(&text)))
             .map_err(|error| csv_error(&error))?;
@@ -417,4 +406,20 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
 
     let bytes = writer.into_inner().map_err(|error| csv_error(&error))?;
     String::from_utf8(bytes).map_err(|error| csv_error(&error))
+}
+
+/// Returns the unescaped cells of a row. A missing value is an empty cell.
+fn csv_cells(row: &GradeRow) -> [String; 8] {
+    let number = |value: Option<usize>| value.map_or(String::new(), |value| value.to_string());
+    let text = |value: &Option<String>| value.clone().unwrap_or_default();
+    [
+        text(&row.student),
+        text(&row.lesson),
+        number(row.score),
+        number(row.max_score),
+        text(&row.answer),
+        row.state.to_string(),
+        text(&row.reason),
+        row.file.clone(),
+    ]
 }

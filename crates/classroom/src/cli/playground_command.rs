@@ -100,12 +100,12 @@ impl PlaygroundArgs {
 
     /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
     /// if `--port` is 0.
-    async fn open_game(&self, port: u16) -> Result<(TcpListener, game::GameSession), CliError> {
+    async fn open_game(&self, playground_port: u16) -> Result<(TcpListener, game::GameSession), CliError> {
         const ANY_FREE_PORT: u16 = 0;
         let phone_port = if self.port == ANY_FREE_PORT {
             ANY_FREE_PORT
         } else {
-            port.checked_add(1).unwrap_or(ANY_FREE_PORT)
+            playground_port.checked_add(1).unwrap_or(ANY_FREE_PORT)
         };
 
         let host = match self.address {

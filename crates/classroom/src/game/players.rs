@@ -250,18 +250,7 @@ impl Players {
             return;
         }
 
-        let is_free = |name: &str| {
-            !self
-                .players
-                .iter()
-                .any(|player| player.name.to_lowercase() == name.to_lowercase())
-        };
-        let numbered = (2..).map(|number| format!("{name} {number}"));
-        let mut names = std::iter::once(name.to_owned()).chain(numbered);
-        let name = names
-            .find(|name| is_free(name))
-            .expect("the sequence of numbered names is infinite");
-
+        let name = self.unique_name(name);
         self.last_id += 1;
         self.players.push(Player {
             id: self.last_id,
@@ -269,6 +258,23 @@ impl Players {
             side,
             input,
         });
+    }
+
+    /// Returns the first of `name`, `name 2`, `name 3` and so on that no player has, ignoring case.
+    fn unique_name(&self, name: &str) -> String {
+        let is_taken = |candidate: &str| {
+            self.players
+                .iter()
+                .any(|player| player.name.to_lowercase() == candidate.to_lowercase())
+        };
+
+        let mut candidate = name.to_owned();
+        let mut number = 1;
+        while is_taken(&candidate) {
+            number += 1;
+            candidate = format!("{name} {number}");
+        }
+        candidate
     }
 }
 

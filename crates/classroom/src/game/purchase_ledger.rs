@@ -63,47 +63,56 @@ impl PurchaseOutcome {
     }
 }
 
+/// Returns the client that made the purchase with the given ID.
+fn buyer_of(run: &CompletedRun, purchase_id: u64) -> Option<u32> {
+    let purchase = run.plan.load.script.iter().find(|op| u64::from(op.id) == purchase_id)?;
+    Some(purchase.client)
+}
+
+/// Returns the outcome of each scripted purchase, which is unknown unless the history has one.
+fn customer_outcomes(run: &CompletedRun) -> PurchaseOutcomes {
+    let mut outcomes = PurchaseOutcomes::new();
+    for scripted in &run.plan.load.script {
+        let request = SeatRequest {
+            seat: scripted.op.key().0,
+            client: scripted.client,
+        };
+        outcomes.insert(request, PurchaseOutcome::Unknown);
+    }
+
+    for operation in &run.history.operations {
+        if matches!(operation.op, Op::Cas { .. }) {
+            let outcome = PurchaseOutcome::from_operation(operation, |id| buyer_of(run, id));
+            outcomes.insert(SeatRequest::from_operation(operation), outcome);
+        }
+    }
+    outcomes
+}
+
+/// Returns the owner of each seat. After the sale, every seat is read through every server. The last read of a seat
+/// gives the ID of the purchase that took it.
+fn final_owners(run: &CompletedRun) -> Vec<Option<u32>> {
+    let mut owners = vec![None; run.plan.load.keys as usize];
+    for operation in &run.history.operations {
+        let (Op::Get { .. }, Some(Response::Value(purchase_id))) = (operation.op, operation.outcome()) else {
+            continue;
+        };
+        let seat = operation.key().0 as usize;
+        if let Some(owner) = owners.get_mut(seat) {
+            *owner = purchase_id.and_then(|id| buyer_of(run, id));
+        }
+    }
+    owners
+}
+
 impl PurchaseLedger {
     /// Builds the ledger of `run`. A purchase is never sent if its client was still waiting for an earlier response.
     /// The outcome of such a purchase is recorded as unknown.
     pub(crate) fn from_run(run: &CompletedRun) -> PurchaseLedger {
-        let script = &run.plan.load.script;
-        // A seat's value is the ID of the purchase that took it.
-        let buyer = |purchase: u64| {
-            script
-                .iter()
-                .find(|op| u64::from(op.id) == purchase)
-                .map(|op| op.client)
-        };
-
-        let mut outcomes = PurchaseOutcomes::new();
-        for scripted in script {
-            let request = SeatRequest {
-                seat: scripted.op.key().0,
-                client: scripted.client,
-            };
-            outcomes.insert(request, PurchaseOutcome::Unknown);
+        PurchaseLedger {
+            outcomes: customer_outcomes(run),
+            owners: final_owners(run),
         }
-
-        let mut owners = vec![None; run.plan.load.keys as usize];
-        for operation in &run.history.operations {
-            let request = SeatRequest::from_operation(operation);
-            match (operation.op, operation.outcome()) {
-                (Op::Cas { .. }, _) => {
-                    outcomes.insert(request, PurchaseOutcome::from_operation(operation, buyer));
-                }
-                // After the sale, every seat is read through every server. The last read of a seat determines its
-                // owner.
-                (Op::Get { .. }, Some(Response::Value(value))) => {
-                    if let Some(owner) = owners.get_mut(request.seat as usize) {
-                        *owner = value.and_then(buyer);
-                    }
-                }
-                _ => {}
-            }
-        }
-
-        PurchaseLedger { outcomes, owners }
     }
 }
 

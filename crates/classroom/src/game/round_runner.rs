@@ -131,6 +131,14 @@ struct LiveInput {
     active_faults: RefCell<BTreeMap<BreakableComponent, u32>>,
 }
 
+/// The result of advancing a round.
+#[derive(Default)]
+struct RoundProgress {
+    /// The new orders, as `(client, seat)`.
+    orders: Vec<(u32, Key)>,
+    has_display_changed: bool,
+}
+
 impl InteractiveCustomers for LiveInput {
     /// Advances the round to `now`, and returns the new orders as `(client, seat)`. Also applies the teacher's faults,
     /// and notifies the browsers if what they display has changed.
@@ -144,33 +152,11 @@ impl InteractiveCustomers for LiveInput {
 
         // Polls and the bots' orders are due at whole milliseconds.
         let now = now.round_down(Duration::from_millis(1));
-        let mut has_changed = false;
-        let orders = self.shared.with(|game| {
-            let Some(round) = &mut game.round else {
-                return Vec::new();
-            };
-
-            let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
-            let before = displayed_state(round);
-            let orders = round.step(now);
-            has_changed = before != displayed_state(round) || !orders.is_empty();
-
-            if round.is_closed && game.phase == RoundPhase::Selling {
-                game.phase = RoundPhase::Closing;
-            }
-
-            self.sync_faults(round, sim_state);
-            let is_poll_due = now == now.round_down(POLL_INTERVAL);
-            if is_poll_due && !round.is_closed {
-                has_changed |= poll_servers(round, sim_state);
-            }
-            orders
-        });
-
-        if has_changed {
+        let progress = self.shared.with(|game| self.advance_round(game, now, sim_state));
+        if progress.has_display_changed {
             self.shared.notify();
         }
-        orders
+        progress.orders
     }
 
     fn on_purchase_completed(&self, operation: &Operation) {
@@ -179,6 +165,32 @@ impl InteractiveCustomers for LiveInput {
 }
 
 impl LiveInput {
+    /// Advances the current round, if any, to `now`, applies the teacher's faults, and polls the servers if that is due.
+    fn advance_round(&self, game: &mut GameState, now: ScenarioTime, sim_state: &SimState) -> RoundProgress {
+        let Some(round) = &mut game.round else {
+            return RoundProgress::default();
+        };
+
+        let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
+        let before = displayed_state(round);
+        let orders = round.step(now);
+        let mut has_display_changed = before != displayed_state(round) || !orders.is_empty();
+
+        if round.is_closed && game.phase == RoundPhase::Selling {
+            game.phase = RoundPhase::Closing;
+        }
+
+        self.sync_faults(round, sim_state);
+        let is_poll_due = now == now.round_down(POLL_INTERVAL);
+        if is_poll_due && !round.is_closed {
+            has_display_changed |= poll_servers(round, sim_state);
+        }
+        RoundProgress {
+            orders,
+            has_display_changed,
+        }
+    }
+
     /// Starts and ends faults to match the teacher's selection.
     fn sync_faults(&self, round: &Round, sim_state: &SimState) {
         let mut active_faults = self.active_faults.borrow_mut();

@@ -371,7 +371,13 @@ mod tests {
                     assert!(!has_number, "unmeasured number: {context}");
                 }
             }
+        }
+    }
 
+    #[test]
+    fn incident_is_reproducible_and_has_representative_requests() {
+        for case in all_cases() {
+            let run_result = case.run_incident(SEED).unwrap();
             let rerun = case.run_incident(SEED).unwrap();
             assert_eq!(rerun.digest, run_result.digest, "{}", case.name);
 
@@ -429,17 +435,22 @@ mod tests {
     }
 
     #[test]
-    fn only_correct_fix_works_and_budget_excludes_some_evidence() {
+    fn only_correct_fix_works() {
         for case in all_cases() {
             choice_simulation::validate_simulations(&*case.model(), &case.fix).unwrap();
             for (index, choice) in case.fix.choices.iter().enumerate() {
                 let Some(results) = case.simulate_fix(index, SEED).unwrap() else {
                     continue;
                 };
-                let is_fixed = results.iter().all(|results| results.met);
+                let is_fixed = results.iter().all(|criterion| criterion.met);
                 assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
             }
+        }
+    }
 
+    #[test]
+    fn budget_excludes_some_evidence() {
+        for case in all_cases() {
             // The time budget covers the inquiries that decide the correct cause, but not all inquiries.
             let all: Vec<usize> = (1..=case.inquiries.len()).collect();
             assert!(case.minutes_for(&all).is_err(), "{}", case.name);

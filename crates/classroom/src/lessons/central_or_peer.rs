@@ -139,24 +139,21 @@ impl CentralOrPeer {
 
         self.predict_server_crash_behind_balancer(claims, variant);
 
-        let (served_percent, explanation) = match balancers {
-            1 => (0.0, "all requests pass through the balancer"),
-            _ => (100.0, "the retry goes to the other balancer"),
+        let mut predict_served = |claim, percent: f64, explanation: &str| {
+            claims.add(claim, variant, (percent, "%"), SERVED_TOLERANCE, explanation);
         };
-        claims.add(
-            SERVED_BALANCER_DOWN,
-            variant,
-            (served_percent, "%"),
-            SERVED_TOLERANCE,
-            explanation,
-        );
+        if balancers == 1 {
+            predict_served(SERVED_BALANCER_DOWN, 0.0, "all requests pass through the balancer");
+        } else {
+            predict_served(SERVED_BALANCER_DOWN, 100.0, "the retry goes to the other balancer");
+        }
 
         if let Some(percent) = self.served_in_surge(balancers) {
             let explanation = match percent {
                 0.0 => "the surge exceeds the balancer's capacity, so requests time out in its queue",
                 _ => "each balancer's load is below its capacity",
             };
-            claims.add(SERVED_IN_SURGE, variant, (percent, "%"), SERVED_TOLERANCE, explanation);
+            predict_served(SERVED_IN_SURGE, percent, explanation);
         }
     }
 
@@ -195,22 +192,7 @@ impl CentralOrPeer {
         let explanation = "a handshake and a request";
         claims.add(NETWORK_TIME, variant, network_time, TOLERANCE, explanation);
 
-        let clients = f64::from(self.clients);
-        let (failed_attempts, explanation) = if variant == ROUND_ROBIN {
-            (
-                clients,
-                "each client tries the crashed server once and then excludes it",
-            )
-        } else {
-            let picks_per_client = self.requests_per_s * self.down_s / f64::from(self.servers) / clients;
-            let chance_of_any_pick = 1.0 - (-picks_per_client).exp();
-            (
-                clients * chance_of_any_pick,
-                "each client that picks the crashed server during the outage makes one attempt on it",
-            )
-        };
-        let attempts = (failed_attempts, "attempts");
-        claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, attempts, TOLERANCE, explanation);
+        self.predict_server_crash_without_balancer(claims, variant);
 
         for (claim, explanation) in [
             (SERVED_SERVER_DOWN, "the retry goes to another server"),
@@ -218,6 +200,34 @@ impl CentralOrPeer {
             (SERVED_IN_SURGE, "the surge is below the servers' total capacity"),
         ] {
             claims.add(claim, variant, (100.0, "%"), SERVED_TOLERANCE, explanation);
+        }
+    }
+
+    /// Predicts the attempts that reach the crashed server if each client has to discover the crash itself.
+    fn predict_server_crash_without_balancer(&self, claims: &mut Predictions, variant: &'static str) {
+        let mut predict = |attempts: f64, explanation: &str| {
+            claims.add(
+                ATTEMPTS_AT_CRASHED_SERVER,
+                variant,
+                (attempts, "attempts"),
+                TOLERANCE,
+                explanation,
+            );
+        };
+
+        let clients = f64::from(self.clients);
+        if variant == ROUND_ROBIN {
+            predict(
+                clients,
+                "each client tries the crashed server once and then excludes it",
+            );
+        } else {
+            let picks_per_client = self.requests_per_s * self.down_s / f64::from(self.servers) / clients;
+            let chance_of_any_pick = 1.0 - (-picks_per_client).exp();
+            predict(
+                clients * chance_of_any_pick,
+                "each client that picks the crashed server during the outage makes one attempt on it",
+            );
         }
     }
 }

@@ -5,6 +5,7 @@
 //! every choice. The correct choice must meet all criteria, and each wrong choice must fail at least one. In a lesson
 //! with modified parameters, the runs determine which choices are correct.
 
+use super::model_description::LessonVariant;
 use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{
     Measurement, Prediction, boolean_statement, claim_names, claim_unit, format_quantity, is_predicted, measured_value,
@@ -93,17 +94,18 @@ fn validate_choice(
     choice: &AnswerChoice,
     criteria: &[SuccessCriterion],
 ) -> Result<(), ValidationError> {
-    let simulation = match (&choice.simulation, &choice.not_simulated) {
-        (Some(simulation), None) => simulation,
-        (None, Some(_)) if !choice.correct => return Ok(()),
-        _ => {
-            let help =
-                "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
-            return Err(ValidationError::new(
-                format!("choice `{}` has no simulation", choice.text),
-                help,
-            ));
-        }
+    let is_exempt = !choice.correct && choice.not_simulated.is_some();
+    if is_exempt && choice.simulation.is_none() {
+        return Ok(());
+    }
+
+    // A choice must not have both a simulation and a reason for having none.
+    let (Some(simulation), None) = (&choice.simulation, &choice.not_simulated) else {
+        let help = "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
+        return Err(ValidationError::new(
+            format!("choice `{}` has no simulation", choice.text),
+            help,
+        ));
     };
 
     if model.variant(&simulation.variant).is_none() {
@@ -134,6 +136,33 @@ struct ChoiceRun {
     measured: Vec<Measurement>,
 }
 
+/// Runs a variant at most once for each set of parameter overrides.
+struct RunCache<'a> {
+    model: &'a dyn LessonModel,
+    variant: &'static LessonVariant,
+    seed: u64,
+    runs: Vec<ChoiceRun>,
+}
+
+impl RunCache<'_> {
+    /// Returns the value that is measured for `claim` under `overrides`.
+    fn measure(&mut self, overrides: toml::Table, claim: &str) -> Result<Option<f64>, RunError> {
+        if let Some(cached) = self.runs.iter().find(|run| run.overrides == overrides) {
+            return Ok(measured_value(&cached.measured, claim));
+        }
+
+        let model = self
+            .model
+            .with_parameters(&overrides)
+            .expect("choices are validated when the file is parsed");
+        let run = run_variant(&*model, model.setup(self.variant, self.seed))?;
+        let measured = run.results.measured;
+        let value = measured_value(&measured, claim);
+        self.runs.push(ChoiceRun { overrides, measured });
+        Ok(value)
+    }
+}
+
 /// Simulates a choice against its question's criteria, stopping at the first that fails. Returns `None` if the choice
 /// has no simulation. Criteria with the same parameters share one run.
 ///
@@ -155,24 +184,16 @@ pub fn simulate_choice(
         .variant(&simulation.variant)
         .expect("choices are validated when the file is parsed");
 
-    let mut runs: Vec<ChoiceRun> = Vec::new();
+    let mut cache = RunCache {
+        model,
+        variant,
+        seed,
+        runs: Vec::new(),
+    };
     let mut results = Vec::new();
     for criterion in &question.criteria {
         let overrides = merged_overrides(simulation, criterion);
-        let index = match runs.iter().position(|run| run.overrides == overrides) {
-            Some(index) => index,
-            None => {
-                let model = model
-                    .with_parameters(&overrides)
-                    .expect("choices are validated when the file is parsed");
-                let run = run_variant(&*model, model.setup(variant, seed))?;
-                let measured = run.results.measured;
-                runs.push(ChoiceRun { overrides, measured });
-                runs.len() - 1
-            }
-        };
-
-        let measured = measured_value(&runs[index].measured, &criterion.claim);
+        let measured = cache.measure(overrides, &criterion.claim)?;
         let met = measured.is_some_and(|measured| criterion.is_met(measured));
         results.push(CriterionResult {
             claim: criterion.claim.clone(),

@@ -141,6 +141,21 @@ impl ConsistencyOrAvailability {
         }
     }
 
+    /// Predicts the share of each side's reads, and then of its writes, that `design` serves during the partition.
+    fn predict_availability(&self, design: &Design, variant: &'static str, claims: &mut Predictions) {
+        let mut predict = |claim, side: &Side, requirement: NodeRequirement| {
+            let percent = 100.0 * indicator(self.is_available(side, requirement));
+            claims.add(claim, variant, (percent, "%"), Absolute(5.0), requirement.rationale());
+        };
+
+        for side in &SIDES {
+            predict(side.reads_claim, side, design.reads);
+        }
+        for side in &SIDES {
+            predict(side.writes_claim, side, design.writes);
+        }
+    }
+
     /// Builds the partition scenario, with clients that either read or write.
     fn scenario(&self, setup: &VariantSetup) -> Scenario {
         let mut scenario = builtin_scenario("split-brain");
@@ -172,26 +187,7 @@ impl LessonModel for ConsistencyOrAvailability {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for (design, variant) in DESIGNS.iter().zip(self.variants()) {
-            let mut predict_availability = |claim, side, requirement: NodeRequirement| {
-                let served = if self.is_available(side, requirement) {
-                    100.0
-                } else {
-                    0.0
-                };
-                claims.add(
-                    claim,
-                    variant.name,
-                    (served, "%"),
-                    Absolute(5.0),
-                    requirement.rationale(),
-                );
-            };
-            for side in &SIDES {
-                predict_availability(side.reads_claim, side, design.reads);
-            }
-            for side in &SIDES {
-                predict_availability(side.writes_claim, side, design.writes);
-            }
+            self.predict_availability(design, variant.name, claims);
 
             // If only one side writes, the other cannot contradict it.
             let both_sides_write = SIDES.iter().all(|side| self.is_available(side, design.writes));

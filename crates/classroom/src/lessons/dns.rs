@@ -94,7 +94,7 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
     let call = CallGuard::begin(host, Some(call_key), &label, one_way);
 
     socket.send(&encode_query(id, name), (server, PORT));
-    let response = async {
+    let matching_response = async {
         loop {
             let datagram = socket.receive().await;
             let Ok(message) = Message::from_vec(&datagram.bytes) else {
@@ -106,7 +106,7 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
         }
     };
 
-    let response = tokio::time::timeout(timeout, response).await.ok()?;
+    let response = tokio::time::timeout(timeout, matching_response).await.ok()?;
     call.complete();
     Some(response)
 }
@@ -126,17 +126,17 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
         };
 
         // The sender's port identifies the traced request to which the handler's work belongs.
-        let (from, port) = datagram.from;
+        let (sender, sender_port) = datagram.from;
+        let call_key = CallKey::Port(sender, sender_port);
         let handler = handler.clone();
         let server = host.clone();
-        let ascii = name.to_ascii();
-        let response = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
-            handler(&server, ascii).await
-        });
+        let ascii_name = name.to_ascii();
+        let handle = || async move { handler(&server, ascii_name).await };
+        let pending_response = request_tracing::handle_in_context(&host, &call_key, handle);
 
         let socket = socket.clone();
         host.spawn(async move {
-            let response = response.await;
+            let response = pending_response.await;
             socket.send(&encode_response(&request, &name, response), datagram.from);
         });
     }

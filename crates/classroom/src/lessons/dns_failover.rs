@@ -131,6 +131,19 @@ impl DnsFailover {
         Absolute(100.0 * min.max(3.3 * standard_error))
     }
 
+    /// Returns the fraction of stale requests behind the shared resolver in the measurement window, half of the old TTL
+    /// after the move. Returns `None` if the shared record expires within that window.
+    fn stale_fraction_behind_resolver(&self) -> Option<f64> {
+        let window_centre_s = self.old_ttl_s() / 2.0;
+        let expiry_s = self.resolver_expiry_s();
+        if (window_centre_s - expiry_s).abs() <= HALF_WINDOW_S {
+            return None;
+        }
+
+        let expires_after_window = expiry_s > window_centre_s + HALF_WINDOW_S;
+        Some(if expires_after_window { 1.0 } else { 0.0 })
+    }
+
     /// Predicts the share of requests that still go to the old address half of the old TTL after the move.
     fn add_stale_request_predictions(&self, claims: &mut Predictions) {
         let old_ttl_s = self.old_ttl_s();
@@ -151,13 +164,8 @@ impl DnsFailover {
         let tolerance = self.sampling_tolerance(stale, 0.15 * stale);
         predict(LOWERED_LATE, stale, tolerance, rationale);
 
-        // There is no prediction if the shared record expires within the measurement window.
-        let rationale = "all clients share one cached record and switch when it expires";
-        let expiry_s = self.resolver_expiry_s();
-        let expires_outside_window = (half_ttl_s - expiry_s).abs() > HALF_WINDOW_S;
-        if expires_outside_window {
-            let expires_after_window = half_ttl_s + HALF_WINDOW_S < expiry_s;
-            let stale = if expires_after_window { 1.0 } else { 0.0 };
+        if let Some(stale) = self.stale_fraction_behind_resolver() {
+            let rationale = "all clients share one cached record and switch when it expires";
             predict(RESOLVER, stale, Absolute(1.0), rationale);
         }
 
@@ -582,10 +590,12 @@ impl Sim {
         };
         let reply = connection.get("/").await.ok();
 
-        // A connection opened for a concurrent request does not replace the persistent one.
-        let mut slot = client.connection.borrow_mut();
-        if self.variant == KEEP_ALIVE && connection.is_open() && (is_reused || slot.is_none()) {
-            *slot = Some(connection);
+        if self.variant == KEEP_ALIVE && connection.is_open() {
+            // A connection opened for a concurrent request does not replace the persistent one.
+            let mut persistent = client.connection.borrow_mut();
+            if is_reused || persistent.is_none() {
+                *persistent = Some(connection);
+            }
         }
         reply
     }
@@ -657,13 +667,17 @@ impl Sim {
         queries as f64 / (window_s.end - window_s.start)
     }
 
-    /// Builds tables of the responses around the time of the move, and of the contents of some caches after the move.
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        vec![self.response_table(), self.cache_table()]
+    }
+
+    /// Builds a table of the responses around the time of the move.
     /// Responses are grouped by completion time, as in a server log, because a request that starts before the move can
     /// be refused after it.
-    fn evidence(&self) -> Vec<EvidenceTable> {
+    fn response_table(&self) -> EvidenceTable {
         let params = &self.params;
         let header = ["minutes after the move", "responses", "200", "503 from the old address"];
-        let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
+        let mut table = EvidenceTable::new("monitoring of both addresses", &header);
 
         // One simulated second represents a minute. Two rows precede the move, and five follow it.
         let step_s = params.old_ttl_s() / 30.0;
@@ -674,12 +688,16 @@ impl Sim {
                 .filter(|request| !request.ok && request.detail.went_to_old_address)
                 .count();
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
-            errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
+            table.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
         }
+        table
+    }
 
+    /// Builds a table of the contents of some clients' caches after the move.
+    fn cache_table(&self) -> EvidenceTable {
         let title = format!(
             "output of dig {SERVICE_NAME} for six customers, {:.0} minutes after the move",
-            params.old_ttl_s() / 6.0
+            self.params.old_ttl_s() / 6.0
         );
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
         for (number, entry) in (1..).zip(&self.log().cache_samples) {
@@ -688,8 +706,7 @@ impl Sim {
                 None => caches.push_cells(&[&number, &"not cached", &"-"]),
             }
         }
-
-        vec![errors, caches]
+        caches
     }
 }
 

@@ -151,6 +151,33 @@ impl FiveDataCentres {
         let needed_followers = usize::from(majority(total_voters(variant))) - 1;
         round_trips_ms[needed_followers - 1]
     }
+
+    /// Predicts the latency of operations from Frankfurt and from Tokyo.
+    fn predict_latency(&self, variant: &'static str, claims: &mut Predictions) {
+        let scenario = self.scenario(variant);
+        let commit_ms = Self::commit_ms(&scenario, variant);
+        for (claim, city) in [
+            (WRITE_NEAR, "frankfurt"),
+            (READ_NEAR, "frankfurt"),
+            (WRITE_FAR, "tokyo"),
+        ] {
+            let latency_ms = Self::round_trip_ms(&scenario, city, leader_city(variant)) + commit_ms;
+            let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
+            claims.add(claim, variant, (latency_ms, "ms"), Relative(0.15), rationale);
+        }
+    }
+}
+
+/// Predicts whether a variant stays available without its largest site, and without its two largest.
+fn predict_availability(variant: &'static str, claims: &mut Predictions) {
+    let total = total_voters(variant);
+    for (claim, sites_down) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
+        let crashed = nodes_of_largest_sites(variant, sites_down);
+        let remaining = total - crashed.len() as u16;
+        let availability = if remaining >= majority(total) { 100.0 } else { 0.0 };
+        let rationale = format!("{remaining} of {total} voters remain");
+        claims.add(claim, variant, (availability, "%"), Absolute(5.0), rationale);
+    }
 }
 
 /// Returns the names of the nodes in the variant's `sites` largest sites.
@@ -204,30 +231,8 @@ impl LessonModel for FiveDataCentres {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in self.variants() {
-            let scenario = self.scenario(variant.name);
-            let commit_ms = FiveDataCentres::commit_ms(&scenario, variant.name);
-            for (claim, city) in [
-                (WRITE_NEAR, "frankfurt"),
-                (READ_NEAR, "frankfurt"),
-                (WRITE_FAR, "tokyo"),
-            ] {
-                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, leader_city(variant.name)) + commit_ms;
-                let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
-                claims.add(claim, variant.name, (latency_ms, "ms"), Relative(0.15), rationale);
-            }
-
-            let total_voters = total_voters(variant.name);
-            for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
-                let crashed = nodes_of_largest_sites(variant.name, sites);
-                let remaining = total_voters - crashed.len() as u16;
-                let availability = if remaining >= majority(total_voters) {
-                    100.0
-                } else {
-                    0.0
-                };
-                let rationale = format!("{remaining} of {total_voters} voters remain");
-                claims.add(claim, variant.name, (availability, "%"), Absolute(5.0), rationale);
-            }
+            self.predict_latency(variant.name, claims);
+            predict_availability(variant.name, claims);
         }
     }
 

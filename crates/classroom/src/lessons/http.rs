@@ -135,7 +135,7 @@ impl HttpConnection {
         let stream = host.connect(server, PORT).await?;
         call.complete();
 
-        let server = stream.peer();
+        let server_id = stream.peer();
         let connection_id = stream.connection_id();
         let (requests, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
@@ -148,7 +148,7 @@ impl HttpConnection {
         Ok(HttpConnection {
             requests,
             host: host.clone(),
-            server,
+            server: server_id,
             connection_id,
         })
     }

@@ -179,8 +179,8 @@ impl Sim {
     /// Runs the server, which also handles background load. A request for `/n` returns n resources in one response.
     /// Each response is delayed by its transmission time.
     async fn server(self: Rc<Self>, host: Host) {
-        let work = span_from_millis(self.params.work_ms);
-        let transfer = span_from_millis(self.params.transfer_ms(self.variant));
+        let work_per_resource = span_from_millis(self.params.work_ms);
+        let transmission_per_resource = span_from_millis(self.params.transfer_ms(self.variant));
         let queue = Rc::new(FifoQueue::default());
 
         let task_host = host.clone();
@@ -188,15 +188,15 @@ impl Sim {
         host.spawn(async move {
             for arrival in &self.load {
                 sleep_until(&task_host, arrival.at).await;
-                background_queue.enqueue(&task_host, work);
+                background_queue.enqueue(&task_host, work_per_resource);
             }
         });
 
         serve(host, async move |host, path| {
             let now = host.scenario_time();
             let [resources] = parse_numbers(&path);
-            let processing = work * resources as u32;
-            let transmission = transfer * resources as u32;
+            let processing = work_per_resource * resources as u32;
+            let transmission = transmission_per_resource * resources as u32;
 
             let finished = queue.enqueue(host, processing);
             let started = finished - processing;

@@ -164,15 +164,15 @@ fn merge_parameters<'i>(
             "write `[parameters]` and `[perturbed]` as tables",
         )
     };
-    let Some(original) = parameters.get_ref().as_table() else {
+    let Some(base) = parameters.get_ref().as_table() else {
         return Err(not_a_table(parameters.span()));
     };
-    let Some(changed) = changes.get_ref().as_table() else {
+    let Some(overrides) = changes.get_ref().as_table() else {
         return Err(not_a_table(changes.span()));
     };
 
-    let mut merged = original.clone();
-    for (key, value) in changed.iter() {
+    let mut merged = base.clone();
+    for (key, value) in overrides.iter() {
         merged.insert(key.clone(), value.clone());
     }
     Ok(Spanned::new(changes.span(), DeValue::Table(merged)))
@@ -203,19 +203,35 @@ mod tests {
                 "{}: nothing is perturbed",
                 builtin.name
             );
+        }
 
-            // No text contains an unfilled placeholder.
-            let ModelDescription { bounds, variants, .. } = lesson_file.model.description();
+        assert!(find_lesson("no-such-lesson").is_none());
+    }
+
+    #[test]
+    fn builtin_texts_have_no_unfilled_placeholders() {
+        for builtin in LESSONS {
+            let lesson_file = find_lesson(builtin.name).unwrap();
+            let ModelDescription { variants, .. } = lesson_file.model.description();
             let mut texts = lesson_file.model.assumptions();
             for variant in variants {
                 texts.push(lesson_file.model.describe_variant(variant));
             }
             assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
+        }
+    }
 
-            // Each number has either a constant or a derived bound.
+    #[test]
+    fn each_numeric_parameter_has_either_a_constant_or_a_derived_bound() {
+        for builtin in LESSONS {
+            let lesson_file = find_lesson(builtin.name).unwrap();
+            let ModelDescription {
+                bounds: constant_bounds,
+                ..
+            } = lesson_file.model.description();
             for (name, value) in lesson_file.model.parameters() {
                 let is_derived = lesson_file.model.bounds().iter().any(|(bounded, _)| *bounded == name);
-                let is_constant = bounds.contains_key(&*name);
+                let is_constant = constant_bounds.contains_key(&*name);
                 let has_exactly_one_bound = is_derived != is_constant;
                 assert!(
                     value.is_str() || has_exactly_one_bound,
@@ -224,8 +240,6 @@ mod tests {
                 );
             }
         }
-
-        assert!(find_lesson("no-such-lesson").is_none());
     }
 
     #[test]

@@ -327,8 +327,6 @@ mod tests {
     fn invalid_answers_report_allowed_values() {
         // The lesson asks for a percentage and then for a choice.
         let lesson = lesson();
-        assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
-
         for (text, expected) in [
             ("1", "found 1"),
             ("x,a", "not a number"),
@@ -344,35 +342,63 @@ mod tests {
                 "{text}: {problem}, {help}"
             );
         }
+    }
 
+    #[test]
+    fn valid_answers_are_normalized() {
+        // The lesson asks for a percentage and then for a choice.
+        let lesson = lesson();
+        assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
         assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
+    }
 
-        // This lesson asks for a time, which has no upper bound.
+    #[test]
+    fn time_answer_has_only_a_lower_bound() {
         let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
         assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
         assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
+    }
+
+    const MEASURED: f64 = 40.0;
+
+    /// Returns the results of a run that measured [`MEASURED`] for the lesson's first question, which is numeric.
+    fn measured_claims(lesson: &LessonText) -> [CheckedClaim; 1] {
+        let (claim, variant, _) = lesson.questions[0].as_numeric().unwrap();
+        [CheckedClaim {
+            name: claim.into(),
+            statement: None,
+            variant: variant.into(),
+            predicted: 0.0,
+            measured: Some(MEASURED),
+            unit: "%".into(),
+            tolerance: 1.0,
+            holds: false,
+            rationale: String::new(),
+        }]
+    }
+
+    #[test]
+    fn number_is_approximate_if_accepted_but_not_exact() {
+        let lesson = lesson();
+        let claims = measured_claims(&lesson);
+        let (_, _, tolerance) = lesson.questions[0].as_numeric().unwrap();
+
+        let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
+        assert!(!is_approximate(MEASURED));
+        assert!(is_approximate(MEASURED - 0.1 + tolerance));
+        assert!(!is_approximate(MEASURED + 0.1 + tolerance));
     }
 
     #[test]
     fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
         // The lesson has a numeric question, followed by a multiple-choice question.
         let lesson = lesson();
-        let (claim, variant, tolerance) = lesson.questions[0].as_numeric().unwrap();
-        let measured = 40.0;
-        let just_within_tolerance = 39.9 + tolerance;
-        let just_outside_tolerance = 40.1 + tolerance;
-        let claims = [CheckedClaim {
-            name: claim.into(),
-            statement: None,
-            variant: variant.into(),
-            predicted: 0.0,
-            measured: Some(measured),
-            unit: "%".into(),
-            tolerance: 1.0,
-            holds: false,
-            rationale: String::new(),
-        }];
+        let claims = measured_claims(&lesson);
+        let (_, _, tolerance) = lesson.questions[0].as_numeric().unwrap();
+        let just_within_tolerance = MEASURED - 0.1 + tolerance;
+        let just_outside_tolerance = MEASURED + 0.1 + tolerance;
+
         let correct = lesson.questions[1]
             .choices
             .iter()
@@ -380,26 +406,20 @@ mod tests {
             .unwrap();
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
 
-        let near = [just_within_tolerance.to_string(), letter(correct)];
-        for graded in grade_answers(&lesson, &near, &claims) {
+        let right_answers = [just_within_tolerance.to_string(), letter(correct)];
+        for graded in grade_answers(&lesson, &right_answers, &claims) {
             assert!(graded.is_correct, "{graded:?}");
         }
 
-        // An answer is approximate if it is accepted but not exact.
-        let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
-        assert!(!is_approximate(measured));
-        assert!(is_approximate(just_within_tolerance));
-        assert!(!is_approximate(just_outside_tolerance));
-
         let wrong = (correct + 1) % 3;
-        let far = [just_outside_tolerance.to_string(), letter(wrong)];
-        for graded in grade_answers(&lesson, &far, &claims) {
+        let wrong_answers = [just_outside_tolerance.to_string(), letter(wrong)];
+        for graded in grade_answers(&lesson, &wrong_answers, &claims) {
             assert!(!graded.is_correct, "{graded:?}");
             assert!(!graded.solution.is_empty(), "{graded:?}");
         }
 
         assert!(
-            !grade_answers(&lesson, &near, &[])[0].is_correct,
+            !grade_answers(&lesson, &right_answers, &[])[0].is_correct,
             "an unmeasured claim makes no answer correct"
         );
     }

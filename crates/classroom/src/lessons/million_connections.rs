@@ -552,8 +552,12 @@ impl Sim {
         ]
     }
 
-    /// Builds tables of the reconnection progress, and of the measured and extrapolated totals.
     fn evidence(&self) -> Vec<EvidenceTable> {
+        vec![self.progress_table(), self.totals_table()]
+    }
+
+    /// Builds a table of the number of phones that have reconnected over time.
+    fn progress_table(&self) -> EvidenceTable {
         let params = &self.params;
         let log = self.log();
 
@@ -566,6 +570,13 @@ impl Sim {
             let connected = log.connected_at.values().filter(|at| **at <= until).count();
             progress.push_cells(&[&after_s, &connected]);
         }
+        progress
+    }
+
+    /// Builds a table of the measured and the extrapolated totals.
+    fn totals_table(&self) -> EvidenceTable {
+        let params = &self.params;
+        let log = self.log();
 
         let title = format!(
             "measured with 1 of every {} phones, and extrapolated to all phones",
@@ -579,7 +590,6 @@ impl Sim {
         row("peak connected phones", log.sessions.peak.get());
         row("peak open descriptors", log.sockets.peak.get());
         row("rejected after accept", log.rejected);
-
-        vec![progress, scaled]
+        scaled
     }
 }

@@ -195,12 +195,7 @@ impl Browser {
     /// # Errors
     /// Returns an error if a resource is not received in full.
     pub(crate) async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<ResourceTiming>> {
-        // An HTTP/1.1 connection is lent to one worker. A multiplexed connection has a worker for each resource.
-        let workers = match &self.connections[..] {
-            [PageConnection::Http1(_), ..] => std::mem::take(&mut self.connections),
-            shared => paths.iter().filter_map(|_| shared[0].try_clone()).collect(),
-        };
-
+        let worker_connections = self.lend_connections(paths.len());
         let page = Rc::new(PageLoad {
             host: self.host.clone(),
             server: self.server,
@@ -210,18 +205,27 @@ impl Browser {
             next: Cell::new(0),
         });
         let mut tasks = Vec::new();
-        for connection in workers {
+        for connection in worker_connections {
             tasks.push(self.host.spawn(page.clone().fetch_remaining(connection)));
         }
 
         // Take back the HTTP/1.1 connections that were lent.
-        for worker in tasks {
-            let connection = worker.await.map_err(io::Error::other)??;
+        for task in tasks {
+            let connection = task.await.map_err(io::Error::other)??;
             if matches!(connection, PageConnection::Http1(_)) {
                 self.connections.push(connection);
             }
         }
         Ok(page.timings.take())
+    }
+
+    /// Returns a connection for each worker. HTTP/1.1 connections are moved out of the browser, and each has one
+    /// worker. A multiplexed connection is cloned, so that each resource has its own worker.
+    fn lend_connections(&mut self, resources: usize) -> Vec<PageConnection> {
+        if matches!(self.connections.first(), Some(PageConnection::Http1(_))) {
+            return std::mem::take(&mut self.connections);
+        }
+        (0..resources).filter_map(|_| self.connections[0].try_clone()).collect()
     }
 }
 
@@ -279,6 +283,18 @@ mod tests {
         large_packets: u32,
     }
 
+    /// Loads four resources from the server, and logs their timings.
+    async fn browse(host: Host, config: PageConfig, log: SharedValue<LoadLog>) {
+        let mut browser = Browser::open(&host, "server", config).await.unwrap();
+        // Do not count the packets of the handshake.
+        log.with(|log| log.large_packets = 0);
+
+        let paths = (0..4).map(|number| format!("/{number}")).collect();
+        let loaded = browser.load(paths).await.unwrap();
+        log.with(|log| log.timings = loaded);
+        std::future::pending().await
+    }
+
     /// Loads four resources. Returns their timings, and the number of packets that the server sent more than half full.
     fn load(protocol: HttpVersion, packets_per_resource: u32) -> LoadLog {
         let log = SharedValue::new(LoadLog::default());
@@ -309,20 +325,7 @@ mod tests {
             .with_host("server", move |host| {
                 serve(host, server_config.clone(), |_| std::future::ready(()))
             })
-            .with_host("browser", move |host| {
-                let config = config.clone();
-                let log = browser_log.clone();
-                async move {
-                    let mut browser = Browser::open(&host, "server", config).await.unwrap();
-                    // Do not count the packets of the handshake.
-                    log.with(|log| log.large_packets = 0);
-
-                    let paths = (0..4).map(|number| format!("/{number}")).collect();
-                    let loaded = browser.load(paths).await.unwrap();
-                    log.with(|log| log.timings = loaded);
-                    std::future::pending().await
-                }
-            });
+            .with_host("browser", move |host| browse(host, config.clone(), browser_log.clone()));
 
         sim.run().unwrap();
         log.take()

@@ -325,33 +325,35 @@ impl Sim {
         .await;
     }
 
+    /// Creates a pool of at most `connections` connections to the database.
+    fn new_pool(&self, host: &Host, connections: u32) -> Pool<ConnectionManager> {
+        let wait_timeout = Duration::from_secs_f64(self.params.wait_timeout_s);
+        Pool::builder(ConnectionManager(host.clone()))
+            .max_size(connections as usize)
+            .runtime(Runtime::Tokio1)
+            .wait_timeout(Some(wait_timeout))
+            .build()
+            .expect("the pool has a runtime")
+    }
+
     /// Runs the service that owns the pool.
     async fn service(self: Rc<Self>, host: Host) {
-        let pool = |connections: u32| {
-            let builder = Pool::builder(ConnectionManager(host.clone()))
-                .max_size(connections as usize)
-                .runtime(Runtime::Tokio1);
-            let wait_timeout = Duration::from_secs_f64(self.params.wait_timeout_s);
-            builder
-                .wait_timeout(Some(wait_timeout))
-                .build()
-                .expect("the pool has a runtime")
+        let pool_size = match self.variant {
+            BULKHEAD => self.params.connections / 2,
+            BIGGER => self.params.bigger_connections,
+            _ => self.params.connections,
         };
-
-        // The pools are indexed by the kind of call. Only the bulkhead separates them: `vec![pool; 2]` makes clones,
-        // which share their connections.
-        let pools: Vec<Pool<ConnectionManager>> = match self.variant {
-            BULKHEAD => vec![pool(self.params.connections / 2), pool(self.params.connections / 2)],
-            BIGGER => vec![pool(self.params.bigger_connections); 2],
-            _ => vec![pool(self.params.connections); 2],
+        let fast_pool = self.new_pool(&host, pool_size);
+        let slow_pool = match self.variant {
+            BULKHEAD => self.new_pool(&host, pool_size),
+            // A clone shares the connections of the original.
+            _ => fast_pool.clone(),
         };
+        host.spawn(self.clone().sample_pool(host.clone(), slow_pool.clone()));
 
-        host.spawn(
-            self.clone()
-                .sample_pool(host.clone(), pools[SLOW_KIND as usize].clone()),
-        );
+        let pools_by_kind = [fast_pool, slow_pool];
         self.offer(host, async move |sim, host, number| {
-            sim.call(host, &pools, number).await
+            sim.call(host, &pools_by_kind, number).await
         })
         .await;
     }

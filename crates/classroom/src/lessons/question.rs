@@ -225,17 +225,14 @@ impl Question {
             None => choice.correct,
         };
 
-        let mut chosen = None;
-        let mut correct_letters = Vec::new();
-        for (choice, letter) in self.choices.iter().zip('a'..) {
-            let letter = letter.to_string();
-            if letter == answer {
-                chosen = Some(choice);
-            }
-            if is_solution(choice) {
-                correct_letters.push(letter);
-            }
-        }
+        let lettered_choices = || ('a'..).map(String::from).zip(&self.choices);
+        let chosen = lettered_choices()
+            .find(|(letter, _)| letter == answer)
+            .map(|(_, choice)| choice);
+        let correct_letters: Vec<String> = lettered_choices()
+            .filter(|(_, choice)| is_solution(choice))
+            .map(|(letter, _)| letter)
+            .collect();
 
         GradedAnswer {
             answer: answer.to_string(),

@@ -388,22 +388,22 @@ impl SpanStart {
     /// Ends the span at `until` and appends it to `spans`, unless it is empty and not an annotation. If a message
     /// took longer than its propagation delay plus `slack`, the excess comes first, as a separate span of lost time.
     fn finish(self, until: ScenarioTime, slack: Duration, spans: &mut Vec<RequestSpan>) {
-        let mut from = self.time;
-
         let has_known_delay = self.kind == SpanKind::Distance && !self.min_delay.is_zero();
-        let longest = self.min_delay + slack;
-        if has_known_delay && until - from > longest {
-            let resent = until - longest;
+        let max_transit = self.min_delay + slack;
+        let is_late = has_known_delay && until - self.time > max_transit;
+        let from = if is_late { until - max_transit } else { self.time };
+
+        if is_late {
             spans.push(RequestSpan {
                 kind: SpanKind::Lost,
                 label: intern(&format!("{}: retransmitted or delayed", self.label)),
-                from,
-                until: resent,
+                from: self.time,
+                until: from,
             });
-            from = resent;
         }
 
-        if from < until || (self.is_annotation && from == until) {
+        let is_instant_annotation = self.is_annotation && from == until;
+        if from < until || is_instant_annotation {
             spans.push(RequestSpan {
                 kind: self.kind,
                 label: self.label,

@@ -132,32 +132,40 @@ impl RetryStorm {
         claims.add(BACKLOG, name, (backlog, "attempts"), tolerance, rationale);
     }
 
-    /// Predicts whether a variant recovers from the stall, unless the parameters leave that open.
-    fn predict_after_stall(&self, name: &'static str, claims: &mut Predictions) {
-        let healthy = self.healthy_percent(self.max_retries(name));
+    /// Returns whether the parameters leave open if a variant recovers from the stall.
+    fn is_recovery_uncertain(&self, name: &str) -> bool {
         let has_spare_capacity = 2.0 * self.requests_per_s < self.served_per_s;
         let budget_allows_overload = self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s;
+        match name {
+            // Backoff may suffice if the server has spare capacity.
+            BACKOFF => self.is_metastable() && has_spare_capacity,
+            // Only successes fund retries, so the system may still recover.
+            BUDGET => budget_allows_overload,
+            _ => false,
+        }
+    }
 
-        let (served_percent, rationale) = match name {
-            // Backoff may suffice if the server has spare capacity, so predict nothing.
-            BACKOFF if self.is_metastable() && has_spare_capacity => return,
-            IMMEDIATE | BACKOFF if self.is_metastable() => (
-                0.0,
-                "serving the backlog takes longer than the client timeout, so retries keep the server overloaded",
-            ),
-            IMMEDIATE | BACKOFF => (healthy, "the backlog is served before any client times out and retries"),
-            // Only successes fund retries, so the system may still recover. Predict nothing.
-            BUDGET if budget_allows_overload => return,
-            BUDGET => (
-                healthy,
-                "the budget keeps the load below capacity, so the queue shrinks",
-            ),
-            DEADLINE => (
-                healthy,
-                "the server only works on requests that can meet their deadline",
-            ),
-            _ => (healthy, "the load is below capacity, so the queue shrinks"),
+    /// Predicts whether a variant recovers from the stall, unless the parameters leave that open.
+    fn predict_after_stall(&self, name: &'static str, claims: &mut Predictions) {
+        if self.is_recovery_uncertain(name) {
+            return;
+        }
+
+        let stays_overloaded = matches!(name, IMMEDIATE | BACKOFF) && self.is_metastable();
+        if stays_overloaded {
+            let rationale =
+                "serving the backlog takes longer than the client timeout, so retries keep the server overloaded";
+            claims.add(AFTER, name, (0.0, "%"), Absolute(4.0), rationale);
+            return;
+        }
+
+        let rationale = match name {
+            IMMEDIATE | BACKOFF => "the backlog is served before any client times out and retries",
+            BUDGET => "the budget keeps the load below capacity, so the queue shrinks",
+            DEADLINE => "the server only works on requests that can meet their deadline",
+            _ => "the load is below capacity, so the queue shrinks",
         };
+        let served_percent = self.healthy_percent(self.max_retries(name));
         claims.add(AFTER, name, (served_percent, "%"), Absolute(4.0), rationale);
     }
 }

@@ -136,6 +136,20 @@ impl SplitBrain {
         }
         scenario
     }
+
+    /// Predicts the availability of each side when the witness adds its vote to one of them.
+    fn predict_with_witness(&self, claims: &mut Predictions) {
+        let voters = self.voters_with_witness();
+        let mut east = self.east_with_witness;
+        let mut west = self.west_with_witness;
+        match self.witness_side {
+            Side::East => east += 1,
+            Side::West => west += 1,
+        }
+
+        let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
+        Availability::by_quorum(east, west, voters).predict(claims, WITNESS, &rationale);
+    }
 }
 
 impl LessonModel for SplitBrain {
@@ -167,19 +181,11 @@ impl LessonModel for SplitBrain {
         );
         Availability::by_quorum(self.east, self.west, voters).predict(claims, RAFT, &rationale);
 
-        let voters = self.voters_with_witness();
-        let mut east = self.east_with_witness;
-        let mut west = self.west_with_witness;
-        match self.witness_side {
-            Side::East => east += 1,
-            Side::West => west += 1,
-        }
-        let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
-        Availability::by_quorum(east, west, voters).predict(claims, WITNESS, &rationale);
+        self.predict_with_witness(claims);
 
         let rationale = "with the east lost, the west can serve requests only if it has a quorum by itself";
         let surviving_in_east = 0;
-        Availability::by_quorum(surviving_in_east, self.west, self.voters()).predict(claims, SITE_LOST, rationale);
+        Availability::by_quorum(surviving_in_east, self.west, voters).predict(claims, SITE_LOST, rationale);
     }
 
     fn faults(&self) -> Vec<Fault> {

@@ -66,45 +66,60 @@ pub(super) struct TcpOrUdp {
     tick_ms: u64,
 }
 
+/// Consecutive spans, each of which starts where the previous one ended.
+struct SpanSequence {
+    spans: Vec<RequestSpan>,
+    end: ScenarioTime,
+}
+
+impl SpanSequence {
+    fn starting_at(start: ScenarioTime) -> SpanSequence {
+        SpanSequence {
+            spans: Vec::new(),
+            end: start,
+        }
+    }
+
+    /// Appends a span that ends at `until`, unless it would be empty.
+    fn extend_to(&mut self, until: ScenarioTime, kind: SpanKind, label: &str) {
+        if until > self.end {
+            self.spans.push(RequestSpan {
+                kind,
+                label: label.into(),
+                from: self.end,
+                until,
+            });
+            self.end = until;
+        }
+    }
+}
+
 impl TcpOrUdp {
     /// Builds the timeline of a frame. It shows how long the frame was in flight, blocked by a lost packet, and waiting
     /// in the playout buffer.
     fn timeline(&self, frame: &Frame) -> RequestTimeline {
-        let mut spans = Vec::new();
-        // Each span starts where the previous one ended. Empty spans are omitted.
-        let mut previous_end = frame.captured;
-        let mut push_span = |until: ScenarioTime, kind, label: &str| {
-            if until > previous_end {
-                spans.push(RequestSpan {
-                    kind,
-                    label: label.into(),
-                    from: previous_end,
-                    until,
-                });
-                previous_end = until;
-            }
-        };
-
         let one_way = Duration::from_millis(self.latency_ms);
         let tick = Duration::from_millis(self.tick_ms);
+
+        let mut sequence = SpanSequence::starting_at(frame.captured);
         match frame.received {
             Some(arrived) => {
                 // Sending and receiving are each rounded to a simulator tick.
                 let latest_without_loss = frame.captured + one_way + 2 * tick;
                 if arrived > latest_without_loss {
                     let label = "blocked until this packet or an earlier one was retransmitted";
-                    push_span(arrived - one_way, SpanKind::Lost, label);
+                    sequence.extend_to(arrived - one_way, SpanKind::Lost, label);
                 }
-                push_span(arrived, SpanKind::Distance, "to the viewer");
+                sequence.extend_to(arrived, SpanKind::Distance, "to the viewer");
             }
-            None => push_span(frame.captured + one_way, SpanKind::Lost, "lost in transit"),
+            None => sequence.extend_to(frame.captured + one_way, SpanKind::Lost, "lost in transit"),
         }
         if let Some(shown) = frame.shown {
-            push_span(shown, SpanKind::Idle, "waits in the playout buffer");
+            sequence.extend_to(shown, SpanKind::Idle, "waits in the playout buffer");
         }
 
         let ended = frame.shown.or(frame.received);
-        RequestTimeline::new(frame.captured, ended, frame.shown.is_some(), spans)
+        RequestTimeline::new(frame.captured, ended, frame.shown.is_some(), sequence.spans)
     }
 
     fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {

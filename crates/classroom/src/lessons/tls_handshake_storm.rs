@@ -510,22 +510,23 @@ impl Sim {
             let attempts = log.count_attempts(|attempt| period.contains(attempt.started));
             let done = log.count_attempts(|attempt| attempt.done_at.is_some_and(|at| period.contains(at)));
 
-            let mut processed = 0;
-            let mut resumed = 0;
-            let mut spent_s = 0.0;
-            for handshake in &log.processed {
-                if !period.contains(handshake.at) {
-                    continue;
-                }
-                processed += 1;
-                spent_s += params.cost_s(handshake.kind);
-                if handshake.kind == HandshakeKind::Resumed {
-                    resumed += 1;
-                }
-            }
+            let processed: Vec<_> = log
+                .processed
+                .iter()
+                .filter(|handshake| period.contains(handshake.at))
+                .collect();
+            let resumed = processed
+                .iter()
+                .filter(|handshake| handshake.kind == HandshakeKind::Resumed)
+                .count();
 
+            let mut spent_s = 0.0;
+            for handshake in &processed {
+                spent_s += params.cost_s(handshake.kind);
+            }
             let cpu = format!("{:.0} %", 100.0 * spent_s / total_cores);
-            table.push_cells(&[&second, &attempts, &processed, &resumed, &done, &cpu]);
+
+            table.push_cells(&[&second, &attempts, &processed.len(), &resumed, &done, &cpu]);
         }
         table
     }

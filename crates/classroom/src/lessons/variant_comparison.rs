@@ -72,22 +72,33 @@ pub fn compare_with_progress(
     on_done: &(dyn Fn() + Sync),
 ) -> Result<VariantComparison, RunError> {
     // Each thread repeatedly claims the next variant, and stores the result in that variant's slot.
-    let runs: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
+    let slots: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     let work = || {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
-            let Some((variant, run)) = runs.get(index) else { return };
-            run.get_or_init(|| run_variant(model, model.setup(variant, seed)));
+            let Some((variant, slot)) = slots.get(index) else {
+                return;
+            };
+            slot.get_or_init(|| run_variant(model, model.setup(variant, seed)));
             on_done();
         }
     };
+    run_on_threads(slots.len(), &work);
 
+    let runs = slots
+        .into_iter()
+        .map(|(_, slot)| slot.into_inner().expect("every variant has run"));
+    Ok(build_comparison(model, seed, runs.collect::<Result<_, _>>()?))
+}
+
+/// Runs `work` on each of up to `max_threads` threads, waits for them, and propagates a panic.
+fn run_on_threads(max_threads: usize, work: &(dyn Fn() + Sync)) {
     // More threads than cores would only compete for the caches and need more memory.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
-        for _ in 0..cores.min(runs.len()) {
+        for _ in 0..cores.min(max_threads) {
             threads.push(scope.spawn(work));
         }
         for thread in threads {
@@ -96,11 +107,6 @@ pub fn compare_with_progress(
             }
         }
     });
-
-    let runs = runs
-        .into_iter()
-        .map(|(_, run)| run.into_inner().expect("every variant has run"));
-    Ok(build_comparison(model, seed, runs.collect::<Result<_, _>>()?))
 }
 
 /// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads. Calls

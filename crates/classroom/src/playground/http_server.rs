@@ -196,44 +196,62 @@ pub(crate) fn with_site_url(html: &str, site_url: &str) -> String {
     )
 }
 
+/// The number of open connections of each address that has any.
+#[derive(Default)]
+struct OpenConnections(BTreeMap<IpAddr, usize>);
+
+impl OpenConnections {
+    fn count(&self, peer: IpAddr) -> usize {
+        self.0.get(&peer).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, peer: IpAddr) {
+        *self.0.entry(peer).or_default() += 1;
+    }
+
+    fn remove(&mut self, peer: IpAddr) {
+        let Some(count) = self.0.get_mut(&peer) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.0.remove(&peer);
+        }
+    }
+}
+
 /// Serves `router` on `listener` within `limits`, with one request per connection. Adds the client's [`IpAddr`] to each
 /// request's extensions. Never returns.
 pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, limits: &ConnectionLimits) -> Infallible {
     let permits = Arc::new(Semaphore::new(limits.max_total));
-    let mut connections = JoinSet::new();
-    let mut open: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    let mut tasks = JoinSet::new();
+    let mut open = OpenConnections::default();
 
     loop {
         let permit = acquire(&permits).await;
         let accepted = listener.accept().await;
 
         // Each task returns the address of its peer when its connection ends.
-        while let Some(ended) = connections.try_join_next() {
-            if let Ok(peer) = ended
-                && let Some(count) = open.get_mut(&peer)
-            {
-                *count -= 1;
+        while let Some(ended) = tasks.try_join_next() {
+            if let Ok(disconnected_peer) = ended {
+                open.remove(disconnected_peer);
             }
         }
-        open.retain(|_, count| *count > 0);
 
-        let Ok((stream, peer)) = accepted else {
+        let Ok((stream, socket_address)) = accepted else {
             // The client disconnected or file descriptors ran out. Retry after a short delay.
             sleep(Duration::from_millis(100)).await;
             continue;
         };
 
-        let peer = peer.ip();
-        let count = open.entry(peer).or_default();
-        if *count >= limits.max_per_address {
+        let peer = socket_address.ip();
+        if open.count(peer) >= limits.max_per_address {
             // Dropping the stream closes the connection.
             continue;
         }
-        *count += 1;
+        open.add(peer);
 
         let router = router.clone();
         let max_lifetime = limits.max_lifetime;
-        connections.spawn(async move {
+        tasks.spawn(async move {
             let _permit = permit;
             // The client observes connection errors itself.
             let _ = timeout(max_lifetime, serve_connection(stream, peer, router)).await;
@@ -657,12 +675,18 @@ mod tests {
                 status(send(port, "transfer-encoding: chunked\r\n", "").await).await,
                 411
             );
+        });
+    }
 
-            // Clients that stall a large body block only other large requests.
+    #[test]
+    fn stalled_large_bodies_do_not_block_small_requests() {
+        with_server(&RequestQueue::new(1), async |port| {
+            let length_header = format!("content-length: {MAX_REQUEST_BYTES}\r\n");
             let mut slow = Vec::new();
             for _ in 0..2 * MAX_CONCURRENT_LARGE_READS {
-                slow.push(send(port, &length(MAX_REQUEST_BYTES), "{").await);
+                slow.push(send(port, &length_header, "{").await);
             }
+
             assert_eq!(
                 status(post_json(port, &json!({"request": "catalogue"})).await).await,
                 200

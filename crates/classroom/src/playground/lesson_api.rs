@@ -196,16 +196,17 @@ mod tests {
         }
     }
 
+    /// Returns the choices of the second question of `pool-exhaustion`. Its first question asks for a number.
+    fn choices(seed: u64) -> Vec<crate::lessons::question::AnswerChoice> {
+        let lesson_file = crate::lessons::find_lesson("pool-exhaustion")
+            .unwrap()
+            .with_shuffled_choices(seed);
+        lesson_file.lesson.questions[1].choices.clone()
+    }
+
     #[test]
     fn answer_is_graded_and_yields_a_submission() {
-        // The lesson asks for a number, for which 44 is right and 50 is wrong, and then for one of these choices.
-        let choices = |seed| {
-            let lesson_file = crate::lessons::find_lesson("pool-exhaustion")
-                .unwrap()
-                .with_shuffled_choices(seed);
-            lesson_file.lesson.questions[1].choices.clone()
-        };
-
+        // 44 is a correct answer to the first question.
         let ada_seed = student_seed("ada", "pool-exhaustion");
         let right = find_choice_letter(&choices(ada_seed), |choice| choice.correct);
         let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
@@ -220,8 +221,10 @@ mod tests {
         assert_eq!(file.checksum, file.compute_checksum());
         assert_eq!(graded["file"]["name"], file.file_name());
         assert_eq!(json!(file.digest), graded["digest"]);
+    }
 
-        // Without a student ID, there is no submission.
+    #[test]
+    fn wrong_answer_without_student_id_yields_no_points_and_no_submission() {
         let wrong = find_choice_letter(&choices(7), |choice| !choice.correct);
         let run = json!({"request": "answer", "lesson": "pool-exhaustion", "seed": "7", "answer": ["50", wrong]});
         let anonymous = send(&run);

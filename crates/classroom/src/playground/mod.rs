@@ -315,7 +315,6 @@ fn run_systems(
         None => Vec::new(),
     };
 
-    let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
     let file = format!("{}.toml", scenario.settings().name);
     // An unmodified built-in scenario can be referenced by name.
     let scenario_arg = if config.is_custom() {
@@ -323,11 +322,7 @@ fn run_systems(
     } else {
         scenario.settings().name.as_str()
     };
-    let command = format!(
-        "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
-        scenario.settings().simulator(),
-        names.join(",")
-    );
+    let command = compare_command(scenario_arg, &scenario, &systems, seed);
 
     let executed = &comparison.runs[0].plan;
     let viewer_data = encode_runs(&comparison.runs, Some(&comparison));
@@ -349,6 +344,16 @@ fn run_systems(
         divergences,
     };
     Ok(json_lines::to_json_line("ran", response))
+}
+
+/// Returns the command line that repeats a comparison. `scenario_arg` is the name or the file of `scenario`.
+fn compare_command(scenario_arg: &str, scenario: &RunInput, systems: &[System], seed: u64) -> String {
+    let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+    format!(
+        "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
+        scenario.settings().simulator(),
+        names.join(",")
+    )
 }
 
 fn compare_systems(
@@ -635,14 +640,15 @@ mod tests {
         );
     }
 
+    /// Returns a configuration of `raft-basics` with an added write at each of the `times`.
+    fn with_writes_at_ms(times: &[u64]) -> Value {
+        let writes: Vec<Value> = times.iter().map(|at_ms| json!({"at_ms": at_ms, "client": 0})).collect();
+        json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
+    }
+
     /// An added write does not affect earlier events, including those of an earlier added write.
     #[test]
     fn added_write_forks_the_run_at_its_time() {
-        let with_writes_at_ms = |times: &[u64]| {
-            let writes: Vec<Value> = times.iter().map(|at_ms| json!({"at_ms": at_ms, "client": 0})).collect();
-            json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
-        };
-
         let fork_of = with_writes_at_ms(&[9_000]);
         let response = run(with_writes_at_ms(&[9_000, 13_000]), Some(fork_of));
         assert_eq!(
@@ -654,8 +660,10 @@ mod tests {
         let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         let scenario = schism_core::scenario::load("raft-basics").unwrap();
         assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
+    }
 
-        // Writes are rejected if they are too late, too many, or added to a ticket sale.
+    #[test]
+    fn writes_are_rejected_if_too_late_too_many_or_in_a_sale() {
         let error = |config: Value| run(config, None)["message"].as_str().unwrap().to_owned();
         assert!(error(with_writes_at_ms(&[99_000])).contains("after the end of the run"));
         assert!(error(with_writes_at_ms(&[1; 201])).contains("limit of 200"));

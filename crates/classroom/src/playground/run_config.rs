@@ -158,38 +158,38 @@ impl PlaygroundRunConfig {
     pub(crate) fn input(&self) -> Result<RunInput, EngineError> {
         let mut input = self.unedited_input()?;
         input.settings_mut().prefer_fast();
-        if !self.is_edited() {
-            check_limits(&input)?;
-            return Ok(input);
+        if self.is_edited() {
+            input = self.apply_edits(input)?;
         }
 
+        check_limits(&input)?;
+        Ok(input)
+    }
+
+    /// Returns whether the edits can be written as a change to `scenario`. They cannot if the script changes, or if the
+    /// faults come from a swarm or an enumeration.
+    fn edits_fit_in(&self, scenario: &Scenario) -> bool {
+        let changes_script = self.duration_ms.is_some() || self.purchases.is_some() || self.writes.is_some();
+        !changes_script && scenario.swarm.is_none() && scenario.enumerate.is_none()
+    }
+
+    /// Applies all edits. The result is a scenario if possible, which makes a more readable file, or else a recording.
+    fn apply_edits(&self, mut input: RunInput) -> Result<RunInput, EngineError> {
         self.describe_edits(input.settings_mut());
         if let RunInput::Scenario(scenario) = &mut input {
             self.edit_scenario(scenario)?;
-        }
-
-        // A scenario makes a more readable file, but cannot express every edit. If the script changes, or the faults
-        // come from a swarm or an enumeration, generate the run and edit that instead.
-        let changes_script = self.duration_ms.is_some() || self.purchases.is_some() || self.writes.is_some();
-        let edited = match input {
-            RunInput::Scenario(mut scenario)
-                if !changes_script && scenario.swarm.is_none() && scenario.enumerate.is_none() =>
-            {
+            if self.edits_fit_in(scenario) {
                 if let Some(faults) = &self.faults {
                     scenario.faults.clone_from(faults);
                 }
                 scenario.validate()?;
-                RunInput::Scenario(scenario)
+                return Ok(input);
             }
-            _ => {
-                let mut spec = generate_for_raft(input, self.seed()?)?;
-                self.edit_run(&mut spec)?;
-                Recording::without_result(spec, RAFT.name()).into()
-            }
-        };
+        }
 
-        check_limits(&edited)?;
-        Ok(edited)
+        let mut spec = generate_for_raft(input, self.seed()?)?;
+        self.edit_run(&mut spec)?;
+        Ok(Recording::without_result(spec, RAFT.name()).into())
     }
 
     /// Applies the edits on which the generated faults and operations depend.
@@ -246,14 +246,14 @@ impl PlaygroundRunConfig {
         settings.expect.clear();
         settings.description.clear();
 
-        let changed = [
+        let possible_edits = [
             (self.sites.is_some(), "another cluster"),
             (self.faults.is_some(), "other faults"),
             (self.purchases.is_some(), "more customers"),
             (self.writes.is_some(), "more writes"),
             (self.duration_ms.is_some(), "another duration"),
         ];
-        let changed: Vec<&str> = changed
+        let changed: Vec<&str> = possible_edits
             .into_iter()
             .filter(|(is_edited, _)| *is_edited)
             .map(|(_, label)| label)

@@ -236,13 +236,13 @@ impl<'a> CaseStudyView<'a> {
     /// Returns an error if the run fails.
     pub(crate) fn choose_fix(&mut self, index: usize) -> Result<(), RunError> {
         let case = self.case;
-        let fixes = &self.case.fix.choices;
+        let fixes = &case.fix.choices;
         let results = case.simulate_fix(index, self.seed)?;
 
         let summaries: Vec<String> = results
             .iter()
             .flatten()
-            .map(|results| results.describe(case.claim_unit(&results.claim)))
+            .map(|criterion| criterion.describe(case.claim_unit(&criterion.claim)))
             .collect();
         let ran = match &fixes[index].not_simulated {
             Some(reason) => format!("Not simulated: {reason}"),
@@ -324,6 +324,11 @@ impl<'a> CaseStudyView<'a> {
             return format!("\nCause {}\n{used}\n\n{prompt}\n{fixes}", cause.to_text(style));
         }
 
+        self.format_evidence_step()
+    }
+
+    /// Formats the symptom, the inquiries with their findings so far, and the possible causes.
+    fn format_evidence_step(&self) -> String {
         let mut text = format!(
             "\n{}\n\nYou have {} minutes to gather evidence:\n",
             wrap_text(&self.symptom, LINE_WIDTH, 0),

@@ -140,21 +140,26 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
         .collect();
 
     let largest = predicted.iter().chain(&measured).copied().fold(0.0, f64::max);
-    let max = if unit == "%" { 100.0 } else { round_up_scale(largest) };
-    let low = measured.iter().copied().fold(max, f64::min);
-    let high = measured.iter().copied().fold(0.0, f64::max);
+    let scale_end = if unit == "%" { 100.0 } else { round_up_scale(largest) };
+    let min_measured = measured.iter().copied().fold(scale_end, f64::min);
+    let max_measured = measured.iter().copied().fold(0.0, f64::max);
 
     let label = format!(
-        "Predictions on a scale from 0 to {max} {unit}; measured values range from {low:.1} to {high:.1} {unit}"
+        "Predictions on a scale from 0 to {scale_end} {unit}; \
+         measured values range from {min_measured:.1} to {max_measured:.1} {unit}"
     );
     html.push_str(&format!(
         "<svg class=\"bins\" viewBox=\"0 0 320 120\" role=\"img\" aria-label=\"{}\">",
         escape_html(&label)
     ));
 
-    write_measured_band(histogram_x(low, max), histogram_x(high, max), html);
-    write_histogram_bars(&predicted, max, html);
-    write_histogram_axis(max, html);
+    write_measured_band(
+        histogram_x(min_measured, scale_end),
+        histogram_x(max_measured, scale_end),
+        html,
+    );
+    write_histogram_bars(&predicted, scale_end, html);
+    write_histogram_axis(scale_end, html);
     html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
 }
 
@@ -252,9 +257,14 @@ fn write_score_row(submission: &GradedSubmission, html: &mut String) {
 
     let given: Vec<&str> = submission.grades.iter().map(|grade| grade.answer.as_str()).collect();
     let correct = submission.grades.iter().filter(|grade| grade.is_correct).count();
-    let (score, answers) = match submission.grades.len() {
-        0 => ("-".to_owned(), "-".to_owned()),
-        total => (format!("{correct} of {total}"), escape_html(&given.join(", "))),
+    let total = given.len();
+    let answers = match total {
+        0 => "-".to_owned(),
+        _ => escape_html(&given.join(", ")),
+    };
+    let score = match total {
+        0 => "-".to_owned(),
+        _ => format!("{correct} of {total}"),
     };
 
     let reason = submission.reason.as_ref().map_or(String::new(), |reason| {

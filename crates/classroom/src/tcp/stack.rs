@@ -47,6 +47,34 @@ struct ListenQueues {
     accept_queue: VecDeque<SocketId>,
 }
 
+impl ListenQueues {
+    /// Updates the queues after an incoming connection has left `old_state`. A connection enters the SYN queue, and
+    /// moves from there to the accept queue. It becomes an orphan if its handshake fails.
+    fn apply_transition(&mut self, id: SocketId, connection: &mut Connection, old_state: State) {
+        if connection.state == State::SynReceived {
+            self.half_open += 1;
+        } else if old_state == State::SynReceived {
+            self.half_open -= 1;
+            match connection.state {
+                State::Established | State::CloseWait => self.accept_queue.push_back(id),
+                _ => connection.is_orphan = true,
+            }
+        }
+    }
+}
+
+/// Returns the error of a connection that was closed in `state`, if the `received` segment is a reset.
+fn reset_error(state: State, received: Option<&Segment>) -> Option<TcpError> {
+    let was_reset = received.is_some_and(|segment| segment.rst);
+    if !was_reset {
+        None
+    } else if state == State::SynSent {
+        Some(TcpError::Refused)
+    } else {
+        Some(TcpError::Reset)
+    }
+}
+
 /// The TCP stack of one host.
 pub(crate) struct TcpStack {
     address: Ipv4Addr,
@@ -366,19 +394,9 @@ impl TcpStack {
         }
         connection.state = new_state;
 
-        // An incoming connection enters its port's SYN queue, and moves from there to the accept queue.
         if connection.direction == Direction::Incoming {
             let queues = self.listening.entry(connection.local_port).or_default();
-            if new_state == State::SynReceived {
-                queues.half_open += 1;
-            } else if old_state == State::SynReceived {
-                queues.half_open -= 1;
-                match new_state {
-                    State::Established | State::CloseWait => queues.accept_queue.push_back(id),
-                    // The application never accepted the connection.
-                    _ => connection.is_orphan = true,
-                }
-            }
+            queues.apply_transition(id, connection, old_state);
         }
 
         match new_state {
@@ -391,17 +409,7 @@ impl TcpStack {
                 self.log_event(now, id, TcpEvent::StateChanged(new_state));
             }
             // smoltcp returns a half-open connection to LISTEN when it is reset.
-            State::Closed | State::Listen => {
-                let was_reset = received.is_some_and(|segment| segment.rst);
-                let failure = if !was_reset {
-                    None
-                } else if old_state == State::SynSent {
-                    Some(TcpError::Refused)
-                } else {
-                    Some(TcpError::Reset)
-                };
-                self.terminate(now, id, failure);
-            }
+            State::Closed | State::Listen => self.terminate(now, id, reset_error(old_state, received)),
             _ => self.log_event(now, id, TcpEvent::StateChanged(new_state)),
         }
     }
@@ -416,16 +424,19 @@ impl TcpStack {
         let is_held_by_application = !connection.is_orphan && !was_half_open;
 
         connection.state = State::Closed;
-        // A new failure replaces an earlier one. Without either, the connection was closed normally.
-        connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
+        if failure.is_some() {
+            connection.failure = failure;
+        } else if connection.failure.is_none() {
+            connection.failure = Some(TcpError::Closed);
+        }
         if let Some(old) = connection.timer.take() {
             self.timers.remove(&(old, id));
         }
 
         // A connection may be terminated repeatedly. Only the first time releases its resources and is logged.
         let endpoints = (connection.local_port, connection.remote);
-        let was_open = self.connections_by_endpoints.remove(&endpoints).is_some();
-        if was_open {
+        let is_first_termination = self.connections_by_endpoints.remove(&endpoints).is_some();
+        if is_first_termination {
             if connection.direction == Direction::Outgoing
                 && let Some(used) = self.ports_in_use.get_mut(&connection.remote)
             {
@@ -498,10 +509,13 @@ impl TcpStack {
             return Some(Ok(bytes));
         }
 
-        match (connection.state, connection.failure) {
-            (_, Some(failure @ (TcpError::Reset | TcpError::TimedOut | TcpError::Refused))) => Some(Err(failure)),
+        if let Some(failure @ (TcpError::Reset | TcpError::TimedOut | TcpError::Refused)) = connection.failure {
+            return Some(Err(failure));
+        }
+
+        match connection.state {
             // In these states, the peer sends no more data.
-            (State::CloseWait | State::LastAck | State::Closing | State::TimeWait | State::Closed, _) => {
+            State::CloseWait | State::LastAck | State::Closing | State::TimeWait | State::Closed => {
                 Some(Ok(Vec::new()))
             }
             _ => None,

@@ -40,6 +40,42 @@ impl KeyViolation {
     }
 }
 
+/// The verdicts of the keys that are not valid.
+#[derive(Default)]
+struct KeyProblems {
+    /// The violations, grouped by key.
+    violations_by_key: Vec<Vec<KeyViolation>>,
+    /// The reason of each key whose check was inconclusive.
+    unknown_reasons: Vec<String>,
+}
+
+impl KeyProblems {
+    fn add(&mut self, key: Option<String>, verdict: ModelVerdict) {
+        match verdict {
+            ModelVerdict::Valid => {}
+            ModelVerdict::Invalid(all_evidence) => {
+                let with_key = |evidence| KeyViolation {
+                    key: key.clone(),
+                    evidence,
+                };
+                self.violations_by_key
+                    .push(all_evidence.into_iter().map(with_key).collect());
+            }
+            ModelVerdict::Inconclusive(reason) => self.unknown_reasons.push(reason),
+        }
+    }
+
+    /// Returns a figure for each violation of as many keys as `detail` shows.
+    fn figures(&self, history: &RawHistory, detail: TimelineDetail) -> Vec<Figure> {
+        self.violations_by_key
+            .iter()
+            .take(max_keys_shown(detail))
+            .flatten()
+            .map(|found| violation_figure(history, found.key.as_deref(), &found.evidence, detail))
+            .collect()
+    }
+}
+
 /// Checks `history` against `model` and `consistency`. If the model was inferred, a violation that another model would
 /// accept is returned as an error.
 pub(crate) fn check(
@@ -64,33 +100,20 @@ pub(crate) fn check(
         ..CheckReport::default()
     };
 
-    let mut violations = Vec::new();
-    let mut first_unknown_reason = None;
+    let mut problems = KeyProblems::default();
     for finding in findings {
-        match finding.verdict {
-            ModelVerdict::Valid => {}
-            ModelVerdict::Invalid(all_evidence) => {
-                report.keys_violated += 1;
-                for evidence in all_evidence {
-                    let key = finding.key.clone();
-                    if report.keys_violated <= max_keys_shown(detail) {
-                        let figure = violation_figure(history, key.as_deref(), &evidence, detail);
-                        report.figures.push(figure);
-                    }
-                    violations.push(KeyViolation { key, evidence });
-                }
-            }
-            ModelVerdict::Inconclusive(unknown_reason) => {
-                report.keys_unknown += 1;
-                first_unknown_reason.get_or_insert(unknown_reason);
-            }
-        }
+        problems.add(finding.key, finding.verdict);
     }
+    report.keys_violated = problems.violations_by_key.len();
+    report.keys_unknown = problems.unknown_reasons.len();
+    report.figures = problems.figures(history, detail);
 
+    let violations: Vec<KeyViolation> = problems.violations_by_key.into_iter().flatten().collect();
     if choice == ModelChoice::Inferred {
         reject_ambiguous_model(model, history, &violations)?;
     }
 
+    let first_unknown_reason = problems.unknown_reasons.into_iter().next();
     set_verdict(&mut report, model, consistency, first_unknown_reason.as_deref());
     report.model_fields = Some(ModelFields {
         model: model.name,

@@ -125,19 +125,22 @@ fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
         .iter()
         .filter(|violation| violation.check == check);
 
-    // The second operation in a lost-write certificate is the read that exposes the loss.
-    let relevant_count = if check == CheckName::LostWrite { 1 } else { usize::MAX };
-    let ids: BTreeSet<u32> = violations
-        .flat_map(|violation| violation.certificate.operations.iter().take(relevant_count))
-        .copied()
-        .collect();
+    let mut involved_ids: BTreeSet<u32> = BTreeSet::new();
+    for violation in violations {
+        let cited = &violation.certificate.operations;
+        if check == CheckName::LostWrite {
+            // The first operation is the write. The second is only the read that exposes the loss.
+            involved_ids.extend(cited.iter().take(1));
+        } else {
+            involved_ids.extend(cited);
+        }
+    }
 
-    let mut operations = run
-        .history
+    run.history
         .operations
         .iter()
-        .filter(|operation| ids.contains(&operation.id));
-    operations.any(|operation| !is_applied_by_majority(&run.trace, operation.request_id))
+        .filter(|operation| involved_ids.contains(&operation.id))
+        .any(|operation| !is_applied_by_majority(&run.trace, operation.request_id))
 }
 
 /// Returns `true` if two successful compare-and-sets expected the same value for the same key. Each value is written
@@ -243,16 +246,15 @@ fn has_described_situation(run: &CompletedRun) -> bool {
     !missed_role && !requirements.any(|unmet| matches!(unmet, Coverage(_) | FaultEffective | RequiredLeader))
 }
 
-/// Returns the longest time from the start of an operation, or from an acknowledgement while others were pending, until
-/// the next acknowledgement. If there is none, the time counts until the last operation ends.
-fn longest_outage(run: &CompletedRun) -> Duration {
-    /// The start or the end of an operation.
-    enum Edge {
-        Start,
-        Acknowledgement,
-        OtherEnd,
-    }
+/// The start or the end of an operation.
+enum Edge {
+    Start,
+    Acknowledgement,
+    OtherEnd,
+}
 
+/// Returns the starts and ends of all operations, sorted by time.
+fn operation_edges(run: &CompletedRun) -> Vec<(ScenarioTime, Edge)> {
     let run_end = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
     let mut edges = Vec::new();
     for operation in &run.history.operations {
@@ -264,11 +266,16 @@ fn longest_outage(run: &CompletedRun) -> Duration {
         edges.push((operation.end.min(run_end), end_edge));
     }
     edges.sort_by_key(|(time, _)| *time);
+    edges
+}
 
+/// Returns the longest time from the start of an operation, or from an acknowledgement while others were pending, until
+/// the next acknowledgement. If there is none, the time counts until the last operation ends.
+fn longest_outage(run: &CompletedRun) -> Duration {
     let mut pending: i64 = 0;
     let mut waiting_since = None;
     let mut longest = Duration::ZERO;
-    for (time, edge) in edges {
+    for (time, edge) in operation_edges(run) {
         // If no outage is in progress, this edge starts one.
         let since = *waiting_since.get_or_insert(time);
         longest = longest.max(time - since);

@@ -38,6 +38,26 @@ struct Canary {
     first_puts: RefCell<BTreeMap<Key, Value>>,
 }
 
+impl Canary {
+    /// Returns the defect for every `PERIOD`th operation, and no defect for the others.
+    fn defect_for(&self, attempt: &OperationAttempt<'_>) -> Defect {
+        if u64::from(attempt.operation).is_multiple_of(PERIOD) {
+            self.defect
+        } else {
+            Defect::None
+        }
+    }
+}
+
+/// Returns a command that executes `op` in a new session, which evades the deduplication of requests.
+fn in_new_session(op: Op, attempt: &OperationAttempt<'_>) -> Command {
+    let request_id = RequestId {
+        session: GARBAGE + u64::from(attempt.operation),
+        sequence: 1,
+    };
+    Command { request_id, op }
+}
+
 impl Cluster for Canary {
     fn properties(&self) -> SystemProperties {
         self.raft.properties()
@@ -76,26 +96,14 @@ impl Cluster for Canary {
             let op = attempt.command.op;
             let key = op.key();
             let first_put = self.first_puts.borrow().get(&key).copied();
-            let defect = if u64::from(attempt.operation).is_multiple_of(PERIOD) {
-                self.defect
-            } else {
-                Defect::None
-            };
+            let defect = self.defect_for(&attempt);
 
             match (defect, op, first_put) {
                 // The write is replaced by a read, and is acknowledged below all the same.
                 (Defect::LostWrite, Op::Put { .. }, _) => attempt.command.op = Op::Get { key },
                 // The key's first write is applied again before the read.
                 (Defect::AppliedTwice, Op::Get { .. }, Some(value)) => {
-                    // A new session evades the deduplication of requests.
-                    let request_id = RequestId {
-                        session: GARBAGE + u64::from(attempt.operation),
-                        sequence: 1,
-                    };
-                    let command = Command {
-                        request_id,
-                        op: Op::Put { key, value },
-                    };
+                    let command = in_new_session(Op::Put { key, value }, &attempt);
                     self.raft.attempt(OperationAttempt { command, ..attempt }).await;
                 }
                 _ => {}

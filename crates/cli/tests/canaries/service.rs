@@ -122,6 +122,15 @@ impl<M: Model> Canary<M> {
             stores: Arc::default(),
         }
     }
+
+    /// Gives `node` an empty store.
+    fn reset_store(&self, node: &str) {
+        let store = Store {
+            defect: Some(self.defect),
+            ..Store::default()
+        };
+        lock(&self.stores).insert(node.to_owned(), store);
+    }
 }
 
 impl<M: WorkloadModel + Copy> Service for Canary<M>
@@ -144,11 +153,7 @@ where
         // The stores outlive the processes, like disks.
         let is_restart = lock(&self.stores).contains_key(&name);
         if !is_restart || defect == Defect::EmptyDisk {
-            let store = Store {
-                defect: Some(defect),
-                ..Store::default()
-            };
-            lock(&self.stores).insert(name.clone(), store);
+            self.reset_store(&name);
         }
         if defect == Defect::DeadNode && name == "n3" && is_restart {
             return;
@@ -169,14 +174,15 @@ where
                     return;
                 };
 
-                // `None` redirects the client.
-                let mut response = None;
-                if is_owner {
+                let response = if is_owner {
                     let mut stores = lock(&stores);
                     let store = stores.get_mut(node.name()).unwrap();
                     store.now = node.now();
-                    response = Some(execute(store, serde_json::from_str(&request).unwrap()));
-                }
+                    Some(execute(store, serde_json::from_str(&request).unwrap()))
+                } else {
+                    // This redirects the client.
+                    None
+                };
 
                 let line = serde_json::to_string(&response).unwrap() + "\n";
                 stream.write_all(line.as_bytes()).await.unwrap_or_default();

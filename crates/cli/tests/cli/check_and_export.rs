@@ -104,13 +104,17 @@ fn invalid_history_is_rejected_with_file_line_and_reason() {
 }
 
 #[test]
-fn gzip_and_standard_input_are_read() {
+fn gzip_is_read() {
     let dir = TestDir::new();
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(stale_read_history().as_bytes()).unwrap();
     std::fs::write(dir.path("stale.jsonl.gz"), encoder.finish().unwrap()).unwrap();
     dir.run_expecting(exit::VIOLATION, "check stale.jsonl.gz");
+}
 
+#[test]
+fn standard_input_is_read() {
+    let dir = TestDir::new();
     let mut child = dir
         .command("check -")
         .stdin(Stdio::piped())
@@ -227,21 +231,25 @@ fn initial_option_sets_initial_values() {
     assert_mentions(&output.err, "no operation accesses the key 9");
 }
 
+const SUCCESSFUL_CAS: &str = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
+
+#[test]
+fn successful_cas_is_conclusive_in_a_history_without_reads() {
+    let dir = TestDir::new();
+    dir.write("swapped.txt", SUCCESSFUL_CAS);
+    assert_eq!(
+        dir.run("check swapped.txt").code,
+        exit::OK,
+        "a cas observes the register"
+    );
+}
+
 /// A history that would pass vacuously is inconclusive in every format.
 #[test]
 fn history_without_acknowledged_read_is_inconclusive() {
     let dir = TestDir::new();
     let nemesis = "{:type :info, :f :start, :value nil, :process :nemesis}\n";
     let acknowledged_write = VALID.lines().next().unwrap();
-
-    // A successful cas suffices, unless the history also has reads and none of them succeeded (`unread.txt`).
-    let swapped = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
-    dir.write("swapped.txt", swapped);
-    assert_eq!(
-        dir.run("check swapped.txt").code,
-        exit::OK,
-        "a cas observes the register"
-    );
 
     for (name, text, reason) in [
         ("empty.edn", "[]".to_owned(), "no client operations"),
@@ -268,7 +276,7 @@ fn history_without_acknowledged_read_is_inconclusive() {
         ),
         (
             "unread.txt",
-            format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"),
+            format!("{SUCCESSFUL_CAS}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"),
             "no read was acknowledged",
         ),
         (
@@ -406,9 +414,10 @@ fn verification_out_of_budget_keeps_verdict() {
 fn published_histories_script_detects_wrong_verdict() {
     let dir = TestDir::new();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/check-published");
-    let run_script = |dir: &std::path::Path| {
+    let published = dir.path("published");
+    let run_script = || {
         let output = std::process::Command::new(script)
-            .arg(dir)
+            .arg(&published)
             .arg(env!("CARGO_BIN_EXE_schism"))
             .output()
             .unwrap();
@@ -416,21 +425,21 @@ fn published_histories_script_detects_wrong_verdict() {
     };
 
     // The script expects the histories in `good` to be linearizable, and those in `bad` not to be.
-    let dir = dir.path("published");
+    let histories = published.join("data/cas-register");
     for side in ["good", "bad"] {
-        std::fs::create_dir_all(dir.join("data/cas-register").join(side)).unwrap();
+        std::fs::create_dir_all(histories.join(side)).unwrap();
     }
-    assert_eq!(run_script(&dir).code, 2, "there are no histories yet");
+    assert_eq!(run_script().code, 2, "there are no histories yet");
 
     let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
                  {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";
-    std::fs::write(dir.join("data/cas-register/bad/stale.edn"), stale).unwrap();
-    let correct = run_script(&dir);
+    std::fs::write(histories.join("bad/stale.edn"), stale).unwrap();
+    let correct = run_script();
     assert_eq!(correct.code, 0);
     assert_eq!(correct.out, "1 checked, 0 wrong, 0 correct but not verified\n");
 
-    std::fs::write(dir.join("data/cas-register/good/stale.edn"), stale).unwrap();
-    let wrong = run_script(&dir);
+    std::fs::write(histories.join("good/stale.edn"), stale).unwrap();
+    let wrong = run_script();
     assert_eq!(wrong.code, 1);
     assert_contains(&wrong.out, "good/stale.edn: exit code 1 instead of 0");
 }

@@ -53,14 +53,19 @@ fn missing_field_is_detected() {
 }
 
 #[test]
-fn exit_code_reflects_result() {
+fn errors_match_their_transcript() {
     let dir = TestDir::new();
     // The commands in the transcript use the invalid files `broken.toml` and `future.toml`.
     dir.write("broken.toml", "version = 1\nname = 5\n");
     dir.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
+    assert_transcript(&dir, "errors");
+}
+
+#[test]
+fn exit_code_reflects_result() {
+    let dir = TestDir::new();
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");
     dir.write("unexpected.toml", &unexpected);
-    assert_transcript(&dir, "errors");
 
     for (code, arguments) in [
         (exit::OK, "--version"),

@@ -247,16 +247,14 @@ fn listed_fault_that_never_starts_prevents_a_pass() {
         let recording = Recording::parse(source, &run.to_recording().to_toml()).unwrap();
         let replayed = runner(RAFT).execute(&recording.spec).unwrap();
 
+        // An enumeration replaces the listed faults, including the one that never starts.
+        let keeps_listed_faults = source != "enumerated";
         for outcome in [run.outcome, replayed.outcome] {
-            if source == "enumerated" {
-                assert_eq!(
-                    outcome.verdict,
-                    Verdict::Pass,
-                    "an enumeration should replace the listed faults"
-                );
-            } else {
+            if keeps_listed_faults {
                 assert_eq!(outcome.verdict, Verdict::Inconclusive, "{source}");
                 assert_mentions(&outcome.inconclusive.join("; "), "never triggered: crash");
+            } else {
+                assert_eq!(outcome.verdict, Verdict::Pass, "{source}");
             }
         }
     }

@@ -102,12 +102,18 @@ pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
     claims.iter().filter(|claim| !claim.holds).map(describe).collect()
 }
 
+/// Returns `true` if `answer` is graded as correct for the question at `index`, when the others are left blank.
+fn is_accepted(file: &LessonFile, comparison: &VariantComparison, index: usize, answer: String) -> bool {
+    let mut given = vec![String::new(); file.lesson.questions.len()];
+    given[index] = answer;
+    grade_answers(&file.lesson, &given, &comparison.claims)[index].is_correct
+}
+
 /// Returns an error message for each sample answer that the run contradicts, and for each numeric question that lacks
 /// sample answers.
 fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Vec<String> {
     let mut errors = Vec::new();
-    let questions = &file.lesson.questions;
-    for (index, question) in questions.iter().enumerate() {
+    for (index, question) in file.lesson.questions.iter().enumerate() {
         if question.as_numeric().is_none() {
             continue;
         }
@@ -121,17 +127,14 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
             }
         };
 
-        for (samples, is_correct) in [(&answers.correct, true), (&answers.wrong, false)] {
-            for answer in samples {
-                // Answer only this question.
-                let mut given = vec![String::new(); questions.len()];
-                given[index] = answer.to_string();
-                let graded = grade_answers(&file.lesson, &given, &comparison.claims);
-                if graded[index].is_correct != is_correct {
-                    errors.push(format!(
-                        "question {number}: expected {answer} to be graded {is_correct}"
-                    ));
-                }
+        for answer in &answers.correct {
+            if !is_accepted(file, comparison, index, answer.to_string()) {
+                errors.push(format!("question {number}: the correct answer {answer} is rejected"));
+            }
+        }
+        for answer in &answers.wrong {
+            if is_accepted(file, comparison, index, answer.to_string()) {
+                errors.push(format!("question {number}: the wrong answer {answer} is accepted"));
             }
         }
     }
@@ -576,6 +579,31 @@ fn answering_prints_only_the_results() {
     assert!(letters.starts_with("abc"), "{output}");
 }
 
+/// Edits the submissions in `class`, and adds further files. The comments name the expected states.
+fn tamper_with_submissions(dir: &TestDir) {
+    let file = |student: &str| format!("class/{student}-retry-storm.json");
+    let read = |student: &str| dir.read(file(student));
+
+    // `ok`: a byte order mark, other line endings and a neutral file name are harmless.
+    dir.write(&file("bob"), &format!("\u{feff}{}", read("bob").replace('\n', "\r\n")));
+    std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
+
+    // `edited`: eve corrects her number.
+    dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
+    // `wrong_version`.
+    dir.write(
+        &file("old"),
+        &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"),
+    );
+    // `duplicate`, which counts for both copies.
+    std::fs::create_dir(dir.path("class/late")).unwrap();
+    dir.write("class/late/two-retry-storm.json", &read("two"));
+    // `renamed`: mal hands in ada's file.
+    dir.write(&file("mal"), &read("ada"));
+    // `unreadable`.
+    dir.write("class/notes.json", "{}");
+}
+
 #[test]
 fn grading_reports_scores_and_tampered_submissions() {
     let dir = TestDir::new();
@@ -601,38 +629,19 @@ fn grading_reports_scores_and_tampered_submissions() {
     );
     assert_contains(&again.err, "already exists and is not overwritten");
 
-    let file = |student: &str| format!("class/{student}-retry-storm.json");
-    let read = |student: &str| dir.read(file(student));
-
-    // These changes are harmless.
-    dir.write(&file("bob"), &format!("\u{feff}{}", read("bob").replace('\n', "\r\n")));
-    std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
-
-    // Each of these is detected. `edited`: eve corrects her number.
-    dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
-    // `wrong_version`.
-    dir.write(
-        &file("old"),
-        &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"),
-    );
-    // `duplicate`, which counts for both copies.
-    std::fs::create_dir(dir.path("class/late")).unwrap();
-    dir.write("class/late/two-retry-storm.json", &read("two"));
-    // `renamed`: mal hands in ada's file.
-    dir.write(&file("mal"), &read("ada"));
-    // `unreadable`.
-    dir.write("class/notes.json", "{}");
+    tamper_with_submissions(&dir);
 
     let output = dir.run_expecting(exit::VIOLATION, "lesson grade class --format json");
     let summary = output.last();
-    let rejected = [
+    for (state, count) in [
+        ("files", 9),
+        ("ok", 3),
         ("edited", 1),
         ("renamed", 1),
         ("duplicate", 2),
         ("wrong_version", 1),
         ("unreadable", 1),
-    ];
-    for (state, count) in [("files", 9), ("ok", 3)].into_iter().chain(rejected) {
+    ] {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
 
@@ -729,14 +738,21 @@ fn custom_lesson_runs_by_path() {
         answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"),
         "{answered}"
     );
+}
 
-    // An invalid parameter is reported with its line.
+#[test]
+fn invalid_parameter_of_custom_lesson_is_reported_with_its_line() {
+    let dir = TestDir::new();
+    let text = find_builtin_lesson("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson own.toml");
     assert_contains(&output.err, &format!("own.toml:{line}:"));
+}
 
-    // A question that has no answer under the modified parameters is reported and skipped.
+#[test]
+fn question_without_an_answer_under_modified_parameters_is_skipped() {
+    let dir = TestDir::new();
     let head_of_line = find_builtin_lesson("head-of-line").unwrap().text;
     dir.write("own.toml", &head_of_line.replace("work_ms = 1000.0", "work_ms = 30.0"));
     let output = dir.run_expecting(exit::OK, "lesson own.toml");
@@ -744,7 +760,11 @@ fn custom_lesson_runs_by_path() {
         &output.out,
         "Skipped, because it applies only to the unmodified lesson: ",
     );
+}
 
+#[test]
+fn scenario_is_rejected_as_a_lesson() {
+    let dir = TestDir::new();
     let (_, scenario_text) = schism::scenario::built_in_sources()[0];
     dir.write("scenario.toml", scenario_text);
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson scenario.toml");
@@ -793,18 +813,18 @@ mod chapters {
     /// Compares a chapter's transcript of `commands` with their actual output. If `BLESS` is set, updates the chapter
     /// instead.
     fn check_transcript(page: &str, commands: &[String], dir: &TestDir) {
-        let command = &commands[0];
+        let first_command = &commands[0];
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let opening = format!("```console\n$ cargo run -- {command}\n");
+        let opening = format!("```console\n$ cargo run -- {first_command}\n");
         let (before, rest) = text
             .split_once(&opening)
-            .unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()));
+            .unwrap_or_else(|| panic!("{} has no transcript of `{first_command}`", path.display()));
         let (documented, after) = rest.split_once("```").unwrap();
 
         // The opening includes the first command, so only the others need a prompt.
         let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
-        let mut printed = output(command);
+        let mut printed = output(first_command);
         for next in &commands[1..] {
             printed += &format!("$ cargo run -- {next}\n{}", output(next));
         }

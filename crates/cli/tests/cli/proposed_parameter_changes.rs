@@ -10,32 +10,37 @@ use std::path::Path;
 /// A set of parameter overrides, with the values as TOML text.
 type ParameterChange = BTreeMap<String, String>;
 
-/// Parses the changes that a chapter proposes. Each list item is one change. If an item mentions a parameter again, the
-/// repetition starts a new change.
+/// Parses the assignments in one list item. They form one change, except that a repeated parameter starts a new one.
+fn parse_list_item(item: &str) -> Vec<ParameterChange> {
+    // Every second piece between backticks is code.
+    let code_spans = item.split('`').skip(1).step_by(2);
+    let assignments = code_spans.filter_map(|span| span.split_once(" = "));
+
+    let mut changes = Vec::new();
+    let mut change = ParameterChange::new();
+    for (name, value) in assignments {
+        if change.contains_key(name) {
+            changes.push(std::mem::take(&mut change));
+        }
+        change.insert(name.into(), value.into());
+    }
+    if !change.is_empty() {
+        changes.push(change);
+    }
+    changes
+}
+
+/// Parses the changes that a chapter proposes in its section "Change one thing".
 fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", lesson.name));
     let text = std::fs::read_to_string(path).unwrap();
-    let (_, section) = text
+    let (_, after_heading) = text
         .split_once("\n## Change one thing\n")
         .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
-    let section = section.split("\n## ").next().unwrap();
+    let section = after_heading.split("\n## ").next().unwrap();
 
-    let mut changes = Vec::new();
-    for item in section.split("\n* ").skip(1) {
-        let mut change = ParameterChange::new();
-        // Every second piece between backticks is code.
-        let code = item.split('`').skip(1).step_by(2);
-        for (name, value) in code.filter_map(|code| code.split_once(" = ")) {
-            if change.contains_key(name) {
-                changes.push(std::mem::take(&mut change));
-            }
-            change.insert(name.into(), value.into());
-        }
-        if !change.is_empty() {
-            changes.push(change);
-        }
-    }
-
+    let items = section.split("\n* ").skip(1);
+    let changes: Vec<ParameterChange> = items.flat_map(parse_list_item).collect();
     assert!(!changes.is_empty(), "{} proposes no change", lesson.name);
     changes
 }

@@ -57,13 +57,20 @@ fn running_a_recording_replays_it() {
     assert!(dir.read("page.html").contains("schism replay kept.toml"));
     let recordings = dir.path("target/schism").read_dir().unwrap().count();
     assert_eq!(recordings, 0, "a recording should not be recorded again");
+}
 
-    // With another system or seed, the output states what was recorded.
+#[test]
+fn run_with_another_system_and_seed_states_what_was_recorded() {
+    let dir = dir_with_recording();
     let other = dir.run_expecting(exit::OK, &format!("run {RECORDED} --system raft --seed 4"));
     let expected =
         "now passes (recorded: linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil)";
     assert!(other.out.ends_with(&format!("{expected}\n")), "{}", other.out);
+}
 
+#[test]
+fn compare_uses_the_recorded_seed() {
+    let dir = dir_with_recording();
     let compared = dir.run(&format!("compare {RECORDED} --format json"));
     assert_eq!(compared.last()["seed"], 3, "every command should use the recorded seed");
 }
@@ -122,7 +129,7 @@ fn diverged_replay_names_first_differing_event() {
 }
 
 #[test]
-fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
+fn mismatched_trace_shows_both_events() {
     let dir = dir_with_recording();
 
     // Pair the recording with another seed's trace and a digest that matches no run.
@@ -135,16 +142,20 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
 
     // The text has the form "... differs: expected `EVENT`, found `EVENT`", and each event has a time in seconds.
     let summary = dir.run(&format!("replay {RECORDED} --format json")).last();
-    let event = summary["first_diverging_event"].as_str().unwrap();
-    let (recorded_event, replayed_event) = event
-        .split_once("`, found `")
-        .unwrap_or_else(|| panic!("expected both events in {event}"));
-    let (_, recorded_event) = recorded_event.split_once(" differs: expected `").unwrap();
-    assert!(recorded_event.contains(" s "), "{event}");
-    assert!(replayed_event.contains(" s "), "{event}");
-    assert_ne!(recorded_event, replayed_event.trim_end_matches('`'), "{event}");
+    let message = summary["first_diverging_event"].as_str().unwrap();
+    let (_, both_events) = message.split_once(" differs: expected `").expect(message);
+    let (recorded_event, replayed_event) = both_events.split_once("`, found `").expect(message);
+    assert!(recorded_event.contains(" s "), "{message}");
+    assert!(replayed_event.contains(" s "), "{message}");
+    assert_ne!(recorded_event, replayed_event.trim_end_matches('`'), "{message}");
+}
 
+#[test]
+fn corrupt_trace_is_rejected() {
+    let dir = dir_with_recording();
+    dir.write(RECORDED, &with_other_digest(&dir.read(RECORDED)));
     std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
+
     let output = dir.run_expecting(exit::BAD_INPUT, &format!("replay {RECORDED}"));
     assert_contains(&output.err, "kept.trace");
     assert_contains(&output.err, "remove");

@@ -375,7 +375,7 @@ fn unbounded_sweep_stops_on_time_limit() {
 }
 
 #[test]
-fn sweep_stops_on_failure_limit_or_before_the_end_of_its_range() {
+fn sweep_stops_on_first_failure() {
     let dir = TestDir::new();
     let output = dir.run("sweep small.toml --system dual-primary --until-failure --jobs 1 --format json");
     assert_eq!(output.code, exit::VIOLATION, "{}", output.out);
@@ -387,15 +387,22 @@ fn sweep_stops_on_failure_limit_or_before_the_end_of_its_range() {
         "{}",
         output.out
     );
+}
 
+#[test]
+fn sweep_stops_on_failure_limit() {
+    let dir = TestDir::new();
     let output = dir.run("sweep small.toml --system dual-primary --seeds 9 --max-failures 3 --jobs 1 --format json");
     let violations = output.last()["violations"].as_u64().unwrap();
     let not_run = output.last()["not_run"].as_u64().unwrap();
     assert_eq!(output.code, exit::VIOLATION, "{}", output.out);
     assert!((3..=4).contains(&violations), "{}", output.out);
     assert_eq!(violations + not_run, 9, "{}", output.out);
+}
 
-    // A range that did not run completely is inconclusive.
+#[test]
+fn range_that_does_not_run_completely_is_inconclusive() {
+    let dir = TestDir::new();
     dir.run_expecting(exit::INCONCLUSIVE, "sweep small.toml --seeds 1000000 --time-limit 1s");
     assert_transcript(&dir, "sweep-errors");
 }
@@ -463,14 +470,18 @@ fn sweep_and_merge_give_same_reports() {
     for name in ["a.xml", "b.xml"] {
         assert_contains(&dir.read(name), r#"tests="3" skipped="0" errors="0" failures="3""#);
     }
-
-    // With JSON, annotations go to standard error. The lines are an outcome and a failure per seed, and the summary.
-    let json = dir.run("sweep merge log.jsonl --annotations --format json");
-    assert!(json.err.starts_with("::error title="), "{}", json.err);
-    assert_eq!(json.lines().len(), 7, "{}", json.err);
+    assert_json_merge_annotates_on_standard_error(&dir);
 
     // `target` is a directory, so the report cannot be written.
     dir.run_expecting(exit::HARNESS, "sweep brief.toml --seeds 1 --junit target");
+}
+
+/// Merges `log.jsonl`, which must have three failing seeds, with JSON output.
+fn assert_json_merge_annotates_on_standard_error(dir: &TestDir) {
+    let json = dir.run("sweep merge log.jsonl --annotations --format json");
+    assert!(json.err.starts_with("::error title="), "{}", json.err);
+    // The lines are an outcome and a failure per seed, and the summary.
+    assert_eq!(json.lines().len(), 7, "{}", json.err);
 }
 
 #[cfg(unix)]

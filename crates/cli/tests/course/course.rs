@@ -460,10 +460,8 @@ fn looping_program_times_out_only_once() {
     assert_eq!(held_out["run"], 0);
 }
 
-/// Held-out seeds earn separate points and are not revealed to the student.
-#[test]
-fn held_out_seeds_are_graded_but_not_revealed() {
-    let course = one_step_course();
+/// Returns a class in which `good` has a correct program and `bad` an incorrect one.
+fn good_and_bad_class() -> TempDir {
     let class = tempfile::tempdir().expect("cannot create the directory");
 
     // The salt must not be in the program's environment.
@@ -477,15 +475,24 @@ fn held_out_seeds_are_graded_but_not_revealed() {
             ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\"")),
         ],
     );
+    class
+}
 
-    let run = |extra_args: &[&str]| {
-        let mut command = grade_command(course.path(), Path::new("."));
-        command
-            .args(extra_args)
-            .current_dir(class.path())
-            .env("SCHISM_COURSE_SALT", "no student knows");
-        command.output().expect("cannot start the command")
-    };
+/// Grades `class` with a salt, which adds the held-out seeds.
+fn grade_with_salt(course: &TempDir, class: &TempDir, extra_args: &[&str]) -> std::process::Output {
+    let mut command = grade_command(course.path(), Path::new("."));
+    command
+        .args(extra_args)
+        .current_dir(class.path())
+        .env("SCHISM_COURSE_SALT", "no student knows");
+    command.output().expect("cannot start the command")
+}
+
+#[test]
+fn held_out_seeds_earn_separate_points() {
+    let course = one_step_course();
+    let class = good_and_bad_class();
+    let run = |extra_args: &[&str]| grade_with_salt(&course, &class, extra_args);
 
     // The only trial gives three points for the practice seeds 0 and 1, and three for the held-out seeds.
     let first = run(&["--format", "json"]);
@@ -497,24 +504,6 @@ fn held_out_seeds_are_graded_but_not_revealed() {
     assert_eq!(bad["max_points"], 6);
     assert_eq!(good["points"], 6, "{trials:?}");
     assert_eq!(good["max_points"], 6);
-
-    // The first two rows are the failures of `bad`. Only the one with practice seeds has details.
-    let parts: Vec<&str> = trials.iter().map(|trial| trial["part"].as_str().unwrap()).collect();
-    assert_eq!(parts, ["practice", "held_out", "practice", "held_out"]);
-    let has_seed: Vec<bool> = trials.iter().map(|trial| trial.get("seed").is_some()).collect();
-    assert_eq!(has_seed, [true, false, false, false]);
-    const BAD_HELD_OUT: usize = 1;
-    let hidden = &trials[BAD_HELD_OUT];
-    assert!(hidden.get("message").is_none(), "{hidden}");
-    assert_eq!(hidden["reason"], "service", "{hidden}");
-
-    let revealed = parse_records(&run(&["--format", "json", "--reveal"])).trials;
-    let revealed = &revealed[BAD_HELD_OUT];
-    let last_practice_seed = 1;
-    assert!(
-        revealed["seed"].as_u64().is_some_and(|seed| seed > last_practice_seed),
-        "{revealed}"
-    );
 
     // The grade depends only on the code, the seeds and the salt.
     assert_eq!(run(&["--format", "json", "--jobs", "1"]).stdout, first.stdout);
@@ -528,18 +517,45 @@ fn held_out_seeds_are_graded_but_not_revealed() {
 }
 
 #[test]
+fn held_out_seeds_are_revealed_only_on_request() {
+    const BAD_HELD_OUT_ROW: usize = 1;
+    const LAST_PRACTICE_SEED: u64 = 1;
+
+    let course = one_step_course();
+    let class = good_and_bad_class();
+    let grade_trials = |extra_args: &[&str]| parse_records(&grade_with_salt(&course, &class, extra_args)).trials;
+
+    // The first two rows are the failures of `bad`. Only the one with practice seeds has details.
+    let trials = grade_trials(&["--format", "json"]);
+    let parts: Vec<&str> = trials.iter().map(|trial| trial["part"].as_str().unwrap()).collect();
+    assert_eq!(parts, ["practice", "held_out", "practice", "held_out"]);
+    let has_seed: Vec<bool> = trials.iter().map(|trial| trial.get("seed").is_some()).collect();
+    assert_eq!(has_seed, [true, false, false, false]);
+
+    let hidden = &trials[BAD_HELD_OUT_ROW];
+    assert!(hidden.get("message").is_none(), "{hidden}");
+    assert_eq!(hidden["reason"], "service", "{hidden}");
+
+    let revealed = &grade_trials(&["--format", "json", "--reveal"])[BAD_HELD_OUT_ROW];
+    assert!(
+        revealed["seed"].as_u64().is_some_and(|seed| seed > LAST_PRACTICE_SEED),
+        "{revealed}"
+    );
+}
+
+#[test]
 fn grades_are_exported_for_gradescope_and_junit() {
     let course = one_step_course();
     let class = tempfile::tempdir().expect("cannot create the directory");
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     let file = |name: &str| class.path().join(name).display().to_string();
-    let results = file("results.json");
-    let xml = file("junit.xml");
+    let results_path = file("results.json");
+    let xml_path = file("junit.xml");
 
     let output = run_grader(
         course.path(),
         &class.path().join("good"),
-        &["--gradescope", &results, "--junit", &xml],
+        &["--gradescope", &results_path, "--junit", &xml_path],
     );
     assert_eq!(
         output.status.code(),
@@ -551,12 +567,12 @@ fn grades_are_exported_for_gradescope_and_junit() {
     assert!(stdout.contains("good: 3 of 3 points"), "{stdout}");
     assert!(stdout.contains("Only the practice seeds were run"), "{stdout}");
 
-    let results: Value = serde_json::from_str(&std::fs::read_to_string(results).expect("cannot read the output file"))
-        .expect("invalid JSON");
+    let results_text = std::fs::read_to_string(results_path).expect("cannot read the output file");
+    let results: Value = serde_json::from_str(&results_text).expect("invalid JSON");
     assert_eq!(results["tests"][0]["score"], 3);
     assert_eq!(results["tests"][0]["max_score"], 3);
 
-    let xml = std::fs::read_to_string(xml).expect("cannot read the output file");
+    let xml = std::fs::read_to_string(xml_path).expect("cannot read the output file");
     assert!(xml.contains(r#"<testsuite name="good" tests="1""#), "{xml}");
 }
 
@@ -585,7 +601,7 @@ fn invalid_arguments_are_rejected() {
 }
 
 #[test]
-fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
+fn reports_do_not_overwrite_inputs() {
     let course = one_step_course();
     let class = tempfile::tempdir().unwrap();
     submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
@@ -599,6 +615,13 @@ fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
         let output = run_grader(course.path(), class.path(), &["--junit", input.to_str().unwrap()]);
         assert_eq!(output.status.code(), Some(exit::USAGE), "{}", input.display());
     }
+}
+
+#[test]
+fn maximal_points_are_rejected() {
+    let course = one_step_course();
+    let class = tempfile::tempdir().unwrap();
+    submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
 
     std::fs::write(
         course.path().join("course.toml"),

@@ -239,30 +239,35 @@ fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
     let ada = class.path().join("ada");
     let elsewhere = tempdir().unwrap();
 
-    // Returns for each row whether it has a report. Each student has a practice row and a held-out row.
-    let grade_from_ada = |dir: &str| {
+    // Grades `dir` from within ada's directory. Returns the student and part of each row that has a report.
+    let rows_with_report = |dir: &str, student_count: usize| {
         let mut command = grade_command(course.path(), Path::new(dir));
         command
             .args(["--reveal", "--format", "json"])
             .env("SCHISM_COURSE_SALT", "a salt for tests");
         let trials = parse_records(&command.current_dir(&ada).output().unwrap()).trials;
         assert!(trials.iter().all(|trial| trial["reproduce"].is_string()), "{trials:?}");
+        assert_eq!(
+            trials.len(),
+            2 * student_count,
+            "each student has a practice and a held-out row"
+        );
         trials
             .iter()
-            .map(|trial| trial["report"].is_string())
-            .collect::<Vec<_>>()
+            .filter(|trial| trial["report"].is_string())
+            .map(|trial| json!([trial["student"], trial["part"]]))
+            .collect::<Value>()
     };
 
     // A link must not redirect the reports.
     symlink(elsewhere.path(), ada.join("target")).unwrap();
-    assert_eq!(grade_from_ada("."), [false, false]);
+    assert_eq!(rows_with_report(".", 1), json!([]));
     assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
 
     fs::remove_file(ada.join("target")).unwrap();
     // No report on bob may be written inside ada's directory.
-    assert_eq!(grade_from_ada("../bob"), [false, false]);
-    // In the whole class, only ada's practice row gets a report.
-    assert_eq!(grade_from_ada(".."), [true, false, false, false]);
+    assert_eq!(rows_with_report("../bob", 1), json!([]));
+    assert_eq!(rows_with_report("..", 2), json!([["ada", "practice"]]));
     assert!(!ada.join("target/schism/course/bob").exists());
 }
 

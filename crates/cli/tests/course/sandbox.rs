@@ -138,12 +138,8 @@ fn salt_is_not_in_any_environment_or_open_file() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        // The grader does not read standard input if the variable is set.
-        let _ = grader
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(if by_variable { b"" } else { salt.as_bytes() });
+        let input = if by_variable { "" } else { salt.as_str() };
+        let _ = grader.stdin.take().unwrap().write_all(input.as_bytes());
 
         let stdout = String::from_utf8(grader.wait_with_output().unwrap().stdout).unwrap();
         assert!(stdout.contains("held_out"), "{stdout}");
@@ -209,7 +205,11 @@ fn nodes_cannot_share_state_through_a_file() {
     for in_sandbox in [false, true] {
         let Records { trials, students } = parse_records(&class.grade("", in_sandbox, &[]));
         let points = students[0]["points"].as_u64().unwrap();
-        assert_eq!(points > 0, !in_sandbox, "{trials:?}");
+        if in_sandbox {
+            assert_eq!(points, 0, "{trials:?}");
+        } else {
+            assert!(points > 0, "{trials:?}");
+        }
     }
     let _ = fs::remove_file("/tmp/schism-test-shared-store");
 }

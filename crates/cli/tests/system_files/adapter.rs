@@ -226,8 +226,10 @@ fn system_that_does_not_work_is_an_error() {
         let dir = write_store(bug, prelude, &longer_scenario);
         assert_prints(&dir, &run, exit::HARNESS, message);
     }
+}
 
-    // These scenarios need several nodes.
+#[test]
+fn single_server_rejects_scenarios_with_several_nodes() {
     let dir = write_store("none", "", SCENARIO);
     assert_prints(
         &dir,
@@ -241,6 +243,12 @@ fn system_that_does_not_work_is_an_error() {
         exit::BAD_INPUT,
         "is a single server",
     );
+}
+
+#[test]
+fn missing_program_and_unknown_field_are_errors() {
+    let run = format!("run calm.toml {SYSTEM}");
+    let dir = write_store("none", "", SCENARIO);
 
     edit(
         &dir,

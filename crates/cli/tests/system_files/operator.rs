@@ -155,22 +155,22 @@ fn removed_node_joins_again_with_an_empty_disk() {
         r#"["sleep", "6"], env.A = "{add}""#,
     );
 
-    for (option, joins_after_command) in [("", false), ("before_start = true, ", true)] {
-        edit(
-            &dir,
-            "store.toml",
-            "add_member = { ",
-            &format!("add_member = {{ {option}"),
-        );
-
+    let joins_after_command = || {
         let log = assert_prints(&dir, &format!("{RUN} --log"), exit::OK, "n3 loses all data on its disk");
         let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));
-        assert_eq!(
-            position("| joins") > position("command `add_member` succeeded"),
-            joins_after_command,
-            "{log}"
-        );
-    }
+        // The test harness shows this if an assertion fails.
+        println!("{log}");
+        position("| joins") > position("command `add_member` succeeded")
+    };
+    assert!(!joins_after_command());
+
+    edit(
+        &dir,
+        "store.toml",
+        "add_member = { ",
+        "add_member = { before_start = true, ",
+    );
+    assert!(joins_after_command());
 }
 
 #[test]
@@ -199,12 +199,12 @@ fn membership_change_that_never_completes_is_inconclusive() {
 
 #[test]
 fn fault_of_one_process_leaves_the_others_running() {
-    for (kind, count) in [("crash_process", "1 crash"), ("pause_process", "1 pause")] {
+    for (kind, fault_summary) in [("crash_process", "1 crash"), ("pause_process", "1 pause")] {
         let dir = write_store(&format!(
             "{{ fault = '{kind}', target = 'n1', process = 'agent', at_ms = 500, for_ms = 2000 }}"
         ));
         let refusals = |options| {
-            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), exit::OK, count);
+            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), exit::OK, fault_summary);
             log.matches("<- n1: refused: 200 OK").count()
         };
         assert!(refusals("") > 10, "{kind}");

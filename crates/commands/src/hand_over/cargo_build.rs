@@ -21,35 +21,36 @@ pub(super) fn build_complete_executable() -> Result<PathBuf, CliError> {
         .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
 }
 
+/// Adds the options that make cargo create the directory of its profile in `dir`.
+fn add_target_options(cargo: &mut Command, dir: &Path) {
+    let triple = env!("SCHISM_TARGET");
+    match dir.parent() {
+        Some(target_dir) if dir.ends_with(triple) => cargo.args(["--target", triple, "--target-dir"]).arg(target_dir),
+        _ => cargo.arg("--target-dir").arg(dir),
+    };
+}
+
 /// Returns the command that builds `schism-cli` with the profile, target and directory of the running executable.
 fn cargo_command() -> io::Result<Command> {
     // The directory of a profile is TARGET_DIR/PROFILE, or TARGET_DIR/TRIPLE/PROFILE after `--target`.
     let running = std::env::current_exe()?;
     let profile_dir = running.ancestors().find(|dir| dir.join(".cargo-lock").exists());
-    let target_dir = profile_dir.and_then(Path::parent);
-    let profile = profile_dir.and_then(Path::file_name);
-    let (Some(mut target_dir), Some(profile)) = (target_dir, profile) else {
+    let parent_dir = profile_dir.and_then(Path::parent);
+    let dir_name = profile_dir.and_then(Path::file_name);
+    let (Some(parent_dir), Some(dir_name)) = (parent_dir, dir_name) else {
         let remedy = "install schism with `cargo install --locked --path crates/cli`";
         return Err(io::Error::other(format!(
             "{} is not in cargo's target directory; {remedy}",
             running.display()
         )));
     };
-    let profile = if profile == "debug" { "dev".as_ref() } else { profile };
+    let profile = if dir_name == "debug" { "dev".as_ref() } else { dir_name };
 
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--package", "schism-cli"]);
     cargo.args(["--message-format", "json-render-diagnostics"]);
     cargo.arg("--profile").arg(profile);
-
-    // If the supposed target directory is named after the triple, the real one is its parent.
-    if target_dir.ends_with(env!("SCHISM_TARGET"))
-        && let Some(parent) = target_dir.parent()
-    {
-        cargo.args(["--target", env!("SCHISM_TARGET")]);
-        target_dir = parent;
-    }
-    cargo.arg("--target-dir").arg(target_dir);
+    add_target_options(&mut cargo, parent_dir);
 
     // Cargo finds the workspace and its configuration through the working directory.
     cargo.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
@@ -61,6 +62,28 @@ fn cargo_command() -> io::Result<Command> {
         }
     }
     Ok(cargo)
+}
+
+/// Withholds cargo's progress until it compiles something, so that an up-to-date build prints nothing.
+#[derive(Default)]
+struct Progress {
+    is_compiling: bool,
+    withheld: String,
+}
+
+impl Progress {
+    fn add_line(&mut self, line: &str) {
+        if !self.is_compiling && line.contains("Compiling") {
+            self.is_compiling = true;
+            warn("note: this command needs more of schism, which is compiled on first use");
+        }
+
+        self.withheld += &format!("{line}\n");
+        if self.is_compiling {
+            let _ = io::stderr().write_all(self.withheld.as_bytes());
+            self.withheld.clear();
+        }
+    }
 }
 
 /// Runs cargo and returns the executable that it reports.
@@ -75,27 +98,16 @@ fn run_cargo(mut cargo: Command) -> io::Result<PathBuf> {
     drop(cargo);
 
     let mut executable = None;
-    let mut is_compiling = false;
-    // Cargo's progress is withheld until it compiles something, so that an up-to-date build prints nothing.
-    let mut unshown = String::new();
+    let mut progress = Progress::default();
     for line in BufReader::new(output).lines() {
         let line = line?;
         // Both streams share the pipe: JSON lines are build messages, and all others are progress or diagnostics.
-        if let Ok(message) = serde_json::from_str::<serde_json::Map<_, _>>(&line) {
-            if let Some(path) = message.get("executable").and_then(|path| path.as_str()) {
-                executable = Some(PathBuf::from(path));
-            }
+        let Ok(message) = serde_json::from_str::<serde_json::Map<_, _>>(&line) else {
+            progress.add_line(&line);
             continue;
-        }
-
-        unshown += &format!("{line}\n");
-        if !is_compiling && line.contains("Compiling") {
-            is_compiling = true;
-            warn("note: this command needs more of schism, which is compiled on first use");
-        }
-        if is_compiling {
-            let _ = io::stderr().write_all(unshown.as_bytes());
-            unshown.clear();
+        };
+        if let Some(path) = message.get("executable").and_then(|path| path.as_str()) {
+            executable = Some(PathBuf::from(path));
         }
     }
 
@@ -103,7 +115,7 @@ fn run_cargo(mut cargo: Command) -> io::Result<PathBuf> {
     match executable {
         Some(executable) if status.success() => Ok(executable),
         _ => Err(io::Error::other(
-            format!("cargo failed ({status})\n{unshown}").trim_end(),
+            format!("cargo failed ({status})\n{}", progress.withheld).trim_end(),
         )),
     }
 }

@@ -28,13 +28,13 @@ pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: Terminal
     let columns = runs.len().div_ceil(tables);
 
     let mut lines = Vec::new();
-    for runs in runs.chunks(columns) {
+    for table_runs in runs.chunks(columns) {
         if !lines.is_empty() {
             lines.push(String::new());
         }
 
         let mut table = Table {
-            runs,
+            runs: table_runs,
             column_width: (LINE_WIDTH - LABEL_WIDTH) / columns,
             style,
             lines: &mut lines,

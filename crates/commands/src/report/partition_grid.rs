@@ -82,8 +82,13 @@ impl PartitionCell {
             .map(|write| write.client as usize)
             .collect();
 
-        let sites = &run.spec.settings.sites;
-        let sites: Vec<Target> = sites.iter().map(|site| Target(site.name.clone())).collect();
+        let sites: Vec<Target> = run
+            .spec
+            .settings
+            .sites
+            .iter()
+            .map(|site| Target(site.name.clone()))
+            .collect();
         // Each site has one client, so a client's number is the index of its site.
         let is_served = |site: &Target| served_clients.iter().any(|client| sites[*client] == *site);
 

@@ -195,12 +195,9 @@ fn instant_marker(run: &CompletedRun, trace_event: &Event) -> Value {
     })
 }
 
-/// Returns the slice of an operation on its client's track, or `None` if the client has no host.
-fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
-    let site = *run.spec.settings.client_sites().get(operation.client as usize)?;
-    let host = run.plan.spec.topology.sites.get(site)?.client_host?;
-
-    // If the run has its own text for the request, that and its response replace the key-value operation.
+/// Describes the request and result of an operation. If the run has its own text for the request, that and its response
+/// replace the key-value operation.
+fn operation_label(run: &CompletedRun, operation: &Operation) -> String {
     let request_text = run.requests.get(&operation.id);
     let result = match operation.status {
         OperationStatus::Ok { outcome, by } => {
@@ -216,8 +213,15 @@ fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
         OperationStatus::Info => "unknown".into(),
     };
     let request = request_text.cloned().unwrap_or_else(|| operation.op.to_string());
-    let name = format!("#{} {request}: {result}", operation.id);
+    format!("#{} {request}: {result}", operation.id)
+}
 
+/// Returns the slice of an operation on its client's track, or `None` if the client has no host.
+fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
+    let site = *run.spec.settings.client_sites().get(operation.client as usize)?;
+    let host = run.plan.spec.topology.sites.get(site)?.client_host?;
+
+    let name = operation_label(run, operation);
     let tid = FIRST_CLIENT_TID + operation.client;
     let duration = operation.end - operation.start;
     Some(slice(name, host, tid, operation.start, duration))

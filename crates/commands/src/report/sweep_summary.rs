@@ -195,6 +195,19 @@ fn write_coverage(text: &mut TextBuilder, summary: &SweepSummary) {
         }
     }
 
+    write_command_coverage(text, summary);
+
+    let pairs: Vec<String> = summary
+        .fault_pairs_not_covered
+        .iter()
+        .map(|[a, b]| format!("{a} + {b}"))
+        .collect();
+    write_metric(text, "fault pairs", describe_uncovered(&pairs));
+    write_metric(text, "settings", describe_uncovered(&summary.settings_not_covered));
+}
+
+/// Lists the operator commands that succeeded, and those that never did.
+fn write_command_coverage(text: &mut TextBuilder, summary: &SweepSummary) {
     let (tested, untested): (Vec<_>, Vec<_>) = summary.commands.iter().partition(|(_, count)| **count > 0);
     let tested = tested
         .iter()
@@ -206,14 +219,6 @@ fn write_coverage(text: &mut TextBuilder, summary: &SweepSummary) {
         "not tested",
         format_list("(commands that never succeeded) ", untested),
     );
-
-    let pairs: Vec<String> = summary
-        .fault_pairs_not_covered
-        .iter()
-        .map(|[a, b]| format!("{a} + {b}"))
-        .collect();
-    write_metric(text, "fault pairs", describe_uncovered(&pairs));
-    write_metric(text, "settings", describe_uncovered(&summary.settings_not_covered));
 }
 
 /// Reports whether the sweep was resumed or stopped, its determinism check and its speed.

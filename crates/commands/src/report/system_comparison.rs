@@ -152,11 +152,14 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
 
     for unmet in &comparison.unexpected {
         // The full text includes the certificate, which is not printed twice.
-        let reason = match unmet.certificate.as_ref().map(ToString::to_string) {
-            Some(certificate) if shown_certificates.iter().any(|shown| shown.ends_with(&certificate)) => {
-                unmet.description.clone()
-            }
-            _ => unmet.to_string(),
+        let is_certificate_shown = unmet.certificate.as_ref().is_some_and(|certificate| {
+            let text = certificate.to_string();
+            shown_certificates.iter().any(|shown| shown.ends_with(&text))
+        });
+        let reason = if is_certificate_shown {
+            unmet.description.clone()
+        } else {
+            unmet.to_string()
         };
         lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }
@@ -189,7 +192,7 @@ fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
 /// each system's run.
 fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
     let schedule = runs[0].plan.faults();
-    let targets: Vec<_> = runs
+    let resolutions_by_system: Vec<_> = runs
         .iter()
         .map(|run| (run.outcome.system.as_str(), resolved_role_targets(run)))
         .collect();
@@ -201,8 +204,11 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
         let title = fault.kind.descriptor().title;
         let mut line = format!("fault {index}: {title} from {from} to {until}");
 
-        for (system, resolved) in &targets {
-            for resolution in resolved.iter().filter(|resolved| resolved.fault as usize == index) {
+        for (system, resolutions) in &resolutions_by_system {
+            for resolution in resolutions
+                .iter()
+                .filter(|resolution| resolution.fault as usize == index)
+            {
                 line.push_str(&format!(", {} was {} in {system}", resolution.target, resolution.host));
             }
         }

@@ -331,28 +331,38 @@ fn periods_leading_all(
     periods
 }
 
-/// Returns a row that marks violations. A safety violation is marked at the end of each operation involved. An
-/// availability violation is marked over the period in which the system should have been available.
+/// Returns `true` if a violation of `check` occurs at a point in time, as opposed to over a period.
+fn is_instantaneous(check: CheckName) -> bool {
+    check.is_safety() || check == CheckName::Reconfiguration
+}
+
+/// Returns the IDs of the operations that the instantaneous violations of `run` cite.
+fn cited_operations(run: &CompletedRun) -> BTreeSet<u32> {
+    run.outcome
+        .violations
+        .iter()
+        .filter(|violation| is_instantaneous(violation.check))
+        .flat_map(|violation| &violation.certificate.operations)
+        .copied()
+        .collect()
+}
+
+/// Returns a row that marks the period of each violation that has one. For an instantaneous violation, it marks the
+/// time and the end of each cited operation.
 fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Option<String> {
     let mut cells = [' '; AXIS_WIDTH];
-    let mut cited_operations: BTreeSet<u32> = BTreeSet::new();
     for violation in &run.outcome.violations {
         let certificate = &violation.certificate;
-        let is_instantaneous = violation.check.is_safety() || violation.check == CheckName::Reconfiguration;
-        if is_instantaneous {
-            cited_operations.extend(&certificate.operations);
-        }
-
-        // A certificate may also name a period, or a single time.
         match (certificate.since, certificate.at) {
             (Some(since), Some(at)) => cells[scale.column(since)..=scale.column(at)].fill('!'),
-            (None, Some(at)) if is_instantaneous => cells[scale.column(at)] = '!',
+            (None, Some(at)) if is_instantaneous(violation.check) => cells[scale.column(at)] = '!',
             _ => {}
         }
     }
 
+    let cited = cited_operations(run);
     for operation in &run.history.operations {
-        if cited_operations.contains(&operation.id) {
+        if cited.contains(&operation.id) {
             cells[scale.column(operation.end)] = '!';
         }
     }

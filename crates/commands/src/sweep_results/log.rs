@@ -277,36 +277,15 @@ impl ParsedLog {
         for line in 1.. {
             bytes.clear();
             let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
-            let is_end_of_file = length == 0;
-            let is_too_long = length == MAX_LINE_BYTES;
-            let must_be_header = line == 1;
-            if must_be_header && (is_end_of_file || is_too_long) {
-                return Err(LogError::NoHeader);
-            }
-            if is_too_long {
-                return Err(LogError::LongLine { line });
-            }
-            if is_end_of_file {
-                break;
+            match length {
+                0 | MAX_LINE_BYTES if line == 1 => return Err(LogError::NoHeader),
+                MAX_LINE_BYTES => return Err(LogError::LongLine { line }),
+                0 => break,
+                _ => {}
             }
 
-            let (seed, entry) = match serde_json::from_slice::<LogLine>(&bytes) {
-                Ok(parsed) if !parsed.is_in_range() => return Err(LogError::OutOfRange { line }),
-                Ok(LogLine::Log(header)) => {
-                    self.add_header(*header, line)?;
-                    continue;
-                }
-                _ if must_be_header => return Err(LogError::NoHeader),
-                Ok(LogLine::Outcome(outcome)) => (outcome.seed, SeedEntry::Outcome(outcome)),
-                Ok(LogLine::NoOutcome(aborted)) => (aborted.seed, SeedEntry::NoOutcome(aborted)),
-                Ok(LogLine::Inputs { programs, files }) => {
-                    self.add_inputs(programs, files, line)?;
-                    continue;
-                }
-                Err(_) => {
-                    self.count_unparsable(&bytes);
-                    continue;
-                }
+            let Some((seed, entry)) = self.process_line(&bytes, line)? else {
+                continue;
             };
 
             let header = &self.headers[first_header];
@@ -321,6 +300,28 @@ impl ParsedLog {
             self.add(seed, entry);
         }
         Ok(())
+    }
+
+    /// Parses the line with the number `line`. Returns its seed and entry, if it has one. A header, a list of inputs or
+    /// an unparsable line is recorded in `self` instead.
+    fn process_line(&mut self, bytes: &[u8], line: u64) -> Result<Option<(u64, SeedEntry)>, LogError> {
+        let parsed = serde_json::from_slice::<LogLine>(bytes);
+        if parsed.as_ref().is_ok_and(|content| !content.is_in_range()) {
+            return Err(LogError::OutOfRange { line });
+        }
+        let is_header = matches!(parsed, Ok(LogLine::Log(_)));
+        if line == 1 && !is_header {
+            return Err(LogError::NoHeader);
+        }
+
+        match parsed {
+            Ok(LogLine::Outcome(outcome)) => return Ok(Some((outcome.seed, SeedEntry::Outcome(outcome)))),
+            Ok(LogLine::NoOutcome(aborted)) => return Ok(Some((aborted.seed, SeedEntry::NoOutcome(aborted)))),
+            Ok(LogLine::Log(header)) => self.add_header(*header, line)?,
+            Ok(LogLine::Inputs { programs, files }) => self.add_inputs(programs, files, line)?,
+            Err(_) => self.count_unparsable(bytes),
+        }
+        Ok(None)
     }
 
     fn add_header(&mut self, header: LogHeader, line: u64) -> Result<(), LogError> {

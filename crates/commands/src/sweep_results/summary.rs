@@ -343,11 +343,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn summary_counts_seeds_by_result() {
-        let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
-
-        // Three seeds violate only `split_brain`.
+    /// Returns an outcome that violates only `split_brain`.
+    fn split_brain_outcome() -> RunOutcome {
         let mut failing = RunOutcome {
             leader_changes: 0,
             ..test_fixtures::failing_run().outcome
@@ -355,11 +352,11 @@ mod tests {
         failing
             .violations
             .retain(|violation| violation.check == CheckName::SplitBrain);
-        for _ in 0..3 {
-            summary.add(&failing);
-        }
+        failing
+    }
 
-        // One seed has the verdict "pass", but lists a liveness violation.
+    /// Returns an outcome that has the verdict "pass", but lists a liveness violation.
+    fn pass_with_liveness_violation() -> RunOutcome {
         let mut passing = RunOutcome {
             leader_changes: 1,
             ..test_fixtures::passing_outcome(3)
@@ -368,6 +365,17 @@ mod tests {
             check: CheckName::Liveness,
             certificate: Default::default(),
         });
+        passing
+    }
+
+    #[test]
+    fn summary_counts_seeds_by_result() {
+        let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
+        let failing = split_brain_outcome();
+        let passing = pass_with_liveness_violation();
+        for _ in 0..3 {
+            summary.add(&failing);
+        }
         summary.add(&passing);
 
         // There are four harness errors: three more seeds are aborted, and one is not deterministic.

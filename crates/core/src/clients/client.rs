@@ -276,16 +276,17 @@ impl Client {
                 return result;
             };
 
-            // Follow each hint only once. A cycle of hints means that an election is in progress.
-            if let Some(leader) = hint
-                && hint != followed_hint
-                && leader != node
-                && self.can_follow_hint(leader)
-            {
-                followed_hint = hint;
+            // A repeated hint is not followed, because it means that an election is in progress.
+            let is_usable = |leader: &HostId| *leader != node && self.can_follow_hint(*leader);
+            followed_hint = if hint == followed_hint {
+                None
+            } else {
+                hint.filter(is_usable)
+            };
+
+            if let Some(leader) = followed_hint {
                 self.prefer(leader);
             } else {
-                followed_hint = None;
                 self.prefer_next_node();
                 let delay = self.shared.back_off(RETRY_DELAY, self.host.now() - start);
                 self.host.sleep(delay.min(remaining)).await;

@@ -72,13 +72,7 @@ impl Client {
         let deadline = Instant::now() + LATE_START_TIMEOUT;
 
         for node in self.nodes.clone() {
-            let mut is_serving = self.try_on(node, Op::Get { key }).await;
-            // A majority may serve before the last node listens.
-            while Instant::now() < deadline && self.has_never_responded(node) {
-                self.host.sleep(RETRY_DELAY).await;
-                is_serving = self.try_on(node, Op::Get { key }).await;
-            }
-
+            let mut is_serving = self.try_first_get(node, key, deadline).await;
             for write in self.next_warm_up_writes(key, used) {
                 // A node that does not respond would take a timeout for each operation.
                 if !is_serving {
@@ -88,6 +82,19 @@ impl Client {
                 // In a lock workload, this releases the lock.
                 is_serving = self.try_on(node, Op::Get { key }).await;
             }
+        }
+    }
+
+    /// Returns whether `node` serves a get. Retries until `deadline` while the node has never responded, because a
+    /// majority may serve before the last node listens.
+    async fn try_first_get(&mut self, node: HostId, key: Key, deadline: Instant) -> bool {
+        loop {
+            let is_serving = self.try_on(node, Op::Get { key }).await;
+            let may_start_later = Instant::now() < deadline && self.has_never_responded(node);
+            if !may_start_later {
+                return is_serving;
+            }
+            self.host.sleep(RETRY_DELAY).await;
         }
     }
 
@@ -346,18 +353,20 @@ impl Client {
                 return;
             }
 
-            let Some(problem) = problem else {
-                // The node counts as serving, so a read may have failed only because earlier keys used up the time.
-                if failed_read.is_some() && shared.recovery.has_served(&shared.attempts) {
-                    self.read_with_more_time(node).await;
+            match problem {
+                None => {
+                    // The node counts as serving, so a read may have failed only because earlier keys used up the time.
+                    if failed_read.is_some() && shared.recovery.has_served(&shared.attempts) {
+                        self.read_with_more_time(node).await;
+                    }
+                    return;
                 }
-                return;
-            };
-            if is_last_pass {
-                shared.recovery.record_failure(node, problem);
-                return;
+                Some(problem) if is_last_pass => {
+                    shared.recovery.record_failure(node, problem);
+                    return;
+                }
+                Some(_) => self.back_off().await,
             }
-            self.back_off().await;
         }
     }
 

@@ -74,14 +74,14 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
 /// Each iteration compares the members that the faults request with those that the cluster has confirmed, and sends
 /// one request if they differ, or if a member has a new disk and must be added again.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
-    let all = host
+    let all_nodes = host
         .sim_state()
         .with_active_faults(|active| active.topology().all_nodes());
     let timeout = request_timeout(&shared);
     // The current members, if they are known.
-    let mut confirmed = Some(Members::from_voters(all));
+    let mut confirmed = Some(Members::from_voters(all_nodes));
     let mut targets = TargetRotation {
-        nodes: all.iter().collect(),
+        nodes: all_nodes.iter().collect(),
         hint: None,
     };
 
@@ -118,8 +118,9 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             return;
         };
 
-        // The request may take effect even if it is never confirmed.
-        let removed = all.difference(requested.nodes());
+        // The request may take effect even if it is never confirmed, so the members are unknown until it succeeds.
+        confirmed = None;
+        let removed = all_nodes.difference(requested.nodes());
         shared.absent_nodes.update(|absent| absent.union(removed));
         begin_absences(&shared, removed.union(replaced), host.scenario_time());
 
@@ -132,9 +133,6 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             ReconfigureResult::Refused { hint } => targets.advance(hint),
             ReconfigureResult::Unknown => targets.advance(None),
         }
-
-        // The membership is unknown until a node reports success.
-        confirmed = None;
         host.sleep(RETRY_INTERVAL).await;
     }
 }

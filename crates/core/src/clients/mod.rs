@@ -192,6 +192,25 @@ impl ClusterSimulation {
         }
     }
 
+    /// Stores the result of `condition` in `has_ended_early`, if the run has grown enough since the last evaluation.
+    fn evaluate_if_due(&self, condition: &EndCondition, progress: &SimProgress<'_>) {
+        let length = RunLength {
+            events: progress.sim_state.recorder().event_count(),
+            duration: progress.now.since_start(),
+        };
+        if !length.has_reached(self.next_evaluation.get()) {
+            return;
+        }
+
+        let clients = InterimReport {
+            recovery: self.shared.recovery_limit.get(),
+            absences: self.shared.absences.borrow().clone(),
+        };
+        let is_met = condition(progress, &self.shared.history(), clients);
+        self.has_ended_early.set(is_met);
+        self.next_evaluation.set(length.next_evaluation());
+    }
+
     /// Creates the clients of a site, which all run on its client host.
     fn create_site_clients(&self, site: usize, host: &Host) -> Vec<Client> {
         let mut clients = Vec::new();
@@ -469,18 +488,8 @@ impl SimWorkload for ClusterSimulation {
         }
         self.next_instant.set(next_instant(progress.now));
 
-        let length = RunLength {
-            events: progress.sim_state.recorder().event_count(),
-            duration: progress.now.since_start(),
-        };
-        if !self.has_ended_early.get() && length.has_reached(self.next_evaluation.get()) {
-            let clients = InterimReport {
-                recovery: self.shared.recovery_limit.get(),
-                absences: self.shared.absences.borrow().clone(),
-            };
-            let is_met = condition(progress, &self.shared.history(), clients);
-            self.has_ended_early.set(is_met);
-            self.next_evaluation.set(length.next_evaluation());
+        if !self.has_ended_early.get() {
+            self.evaluate_if_due(condition, progress);
         }
         self.has_ended_early.get()
     }

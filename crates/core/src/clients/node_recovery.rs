@@ -43,6 +43,23 @@ struct Roles {
     writers: HostSet,
 }
 
+impl Roles {
+    /// Returns whether `operation` shows that `node` has resumed its role, or exchanged its only role for the other.
+    fn is_role_shown(self, node: HostId, operation: &Operation, attempts: &AttemptLog) -> bool {
+        let was_reader = self.readers.contains(node);
+        let is_read = !operation.op.is_write();
+        let is_of_earlier_role = is_read == was_reader;
+
+        let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
+        if is_of_earlier_role {
+            return is_acknowledger || has_redirected(node, operation, attempts);
+        }
+
+        let had_both_roles = was_reader && self.writers.contains(node);
+        is_acknowledger && !had_both_roles
+    }
+}
+
 /// A kind of write that was acknowledged before the first fault.
 #[derive(Clone, Copy)]
 pub(super) struct EarlierWrite {
@@ -132,6 +149,20 @@ impl Baseline {
         }
     }
 
+    /// Returns whether an attempt since the baseline shows that `node` serves requests.
+    fn has_later_success(&self, node: HostId, attempts: &AttemptLog) -> bool {
+        attempts.any_since(self.until, |attempt| {
+            let Some((ClientReply::Ok { acknowledged_by, .. }, _)) = attempt.reply else {
+                return false;
+            };
+
+            // A client library may send a request to another node than the one that it was given. Such a success counts
+            // for the given node too, unless every node used to acknowledge reads itself.
+            let counts_for_given_node = !self.do_all_nodes_read;
+            acknowledged_by == node || (counts_for_given_node && attempt.node == node)
+        })
+    }
+
     fn traffic_of(&self, node: HostId) -> ClientTraffic {
         self.traffic[node.index() - 1]
     }
@@ -163,16 +194,7 @@ impl NodeRecovery {
         if let Some(problem) = cluster.describe_unready(&node.to_string()) {
             return Some(problem);
         }
-
-        // A client library may send a request to another node than the one that it was given. Such a success counts for
-        // the given node too, unless every node used to acknowledge reads itself.
-        let has_succeeded = attempts.any_since(baseline.until, |attempt| match attempt.reply {
-            Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
-                acknowledged_by == node || (attempt.node == node && !baseline.do_all_nodes_read)
-            }
-            _ => false,
-        });
-        if has_succeeded {
+        if baseline.has_later_success(node, attempts) {
             return None;
         }
 
@@ -196,34 +218,21 @@ impl NodeRecovery {
     /// exchanged it for the other.
     pub(super) fn describe_lost_role(&self, node: HostId, history: &History, attempts: &AttemptLog) -> Option<String> {
         let baseline = self.baseline.get()?;
-        let Roles { readers, writers } = baseline.roles?;
-        let was_reader = readers.contains(node);
-        let had_both_roles = was_reader && writers.contains(node);
+        let roles = baseline.roles?;
 
-        for operation in history
+        let mut later_operations = history
             .operations
             .iter()
-            .filter(|operation| operation.start >= baseline.until)
-        {
-            let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
-            let is_of_earlier_role = if was_reader {
-                !operation.op.is_write()
-            } else {
-                operation.op.is_write()
-            };
-
-            let has_role = if is_of_earlier_role {
-                is_acknowledger || has_redirected(node, operation, attempts)
-            } else {
-                // The node may have exchanged its only role for the other one.
-                is_acknowledger && !had_both_roles
-            };
-            if has_role {
-                return None;
-            }
+            .filter(|operation| operation.start >= baseline.until);
+        if later_operations.any(|operation| roles.is_role_shown(node, operation, attempts)) {
+            return None;
         }
 
-        let kind = if was_reader { "reads" } else { "writes" };
+        let kind = if roles.readers.contains(node) {
+            "reads"
+        } else {
+            "writes"
+        };
         Some(format!(
             "it acknowledged {kind} before, but now neither does so nor redirects them to a node that does"
         ))

@@ -75,14 +75,7 @@ impl SaleDispatcher {
         quiet_from: ScenarioTime,
         sim_state: &SimState,
     ) -> Option<ScenarioTime> {
-        // If a process crashes, this method is called again for the same instant. Poll the customers only on the first
-        // call, because a replay dispatches all of an instant's purchases on that call.
-        let previous_poll = self.last_poll.replace(Some(now));
-        let purchases = match &self.customers {
-            Some(customers) if previous_poll != Some(now) => customers.poll_purchases(now, sim_state),
-            _ => Vec::new(),
-        };
-
+        let purchases = self.poll_customers(now, sim_state);
         if now >= quiet_from {
             // The sale is over. Closing the channels ends the clients' scripts.
             self.senders.borrow_mut().clear();
@@ -101,6 +94,17 @@ impl SaleDispatcher {
             Some(now + POLL_INTERVAL)
         } else {
             self.planned.borrow().front().map(ScriptedOp::at)
+        }
+    }
+
+    /// Returns the new purchases of the interactive customers, each as a client and a key.
+    fn poll_customers(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
+        // If a process crashes, this method is called again for the same instant. Poll the customers only on the first
+        // call, because a replay dispatches all of an instant's purchases on that call.
+        let previous_poll = self.last_poll.replace(Some(now));
+        match &self.customers {
+            Some(customers) if previous_poll != Some(now) => customers.poll_purchases(now, sim_state),
+            _ => Vec::new(),
         }
     }
 

@@ -35,21 +35,22 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         if has_failed_process(progress, &spec, history, &clients) {
             return true;
         }
-        if !is_key_value || is_linearizable(history) {
-            return false;
-        }
 
-        // The run has failed, but it goes on for a while if further reads may show that a write is lost.
-        let abandon_reads_at = quiet_from + clients.recovery / RECOVERY_DIVISOR;
-        if progress.now >= abandon_reads_at {
-            return true;
-        }
-
-        // A read that missed a write within the last election timeout is too recent to be classified.
-        let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
-        let settled_at = progress.now - election_timeout;
-        !may_have_lost_write(history, settled_at)
+        let is_history_invalid = is_key_value && !is_linearizable(history);
+        is_history_invalid && !needs_more_reads(history, &clients, progress.now, quiet_from)
     })
+}
+
+/// Returns whether a failed run should go on, because further reads may show that a write is lost.
+fn needs_more_reads(history: &History, clients: &InterimReport, now: ScenarioTime, quiet_from: ScenarioTime) -> bool {
+    let abandon_reads_at = quiet_from + clients.recovery / RECOVERY_DIVISOR;
+    if now >= abandon_reads_at {
+        return false;
+    }
+
+    // A read that missed a write within the last election timeout is too recent to be classified.
+    let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
+    may_have_lost_write(history, now - election_timeout)
 }
 
 /// Returns `true` if an assertion has failed so far, or the checks of panics and exits find a violation.

@@ -79,10 +79,10 @@ fn simulate_and_check(
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), hooks.customers);
     clients.describes_messages = options.describes_messages;
     clients.breakpoint = hooks.breakpoint.into();
-    clients.end_condition = hooks.end_condition;
-    if spec.ends_on_failure && clients.end_condition.is_none() {
-        clients.end_condition = Some(failure_detection::has_failed(&plan, target));
-    }
+    clients.end_condition = match hooks.end_condition {
+        None if spec.ends_on_failure => Some(failure_detection::has_failed(&plan, target)),
+        given => given,
+    };
     let clients = Rc::new(clients);
 
     let is_cancelled = || hooks.should_continue.is_some_and(|should_continue| !should_continue());

@@ -44,11 +44,11 @@ pub(crate) fn count_coverage_points(
 
         // Without role events, the tracker is given the leader that the clients' acknowledgements imply.
         if !has_roles {
-            let mut leader = client_coverage.leader();
-            // A crash ends a leadership, but must still count as the crash of a leader.
-            if event.kind == EventKind::Crash {
-                leader = leader.or(earlier_leader);
-            }
+            let leader = match client_coverage.leader() {
+                // A crash ends a leadership, but must still count as the crash of a leader.
+                None if event.kind == EventKind::Crash => earlier_leader,
+                current_leader => current_leader,
+            };
             tracker.set_only_leader(leader);
         }
         tracker.observe(event);

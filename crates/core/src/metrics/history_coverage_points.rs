@@ -106,11 +106,7 @@ impl ClientCoverage {
                 self.reports_roles = true;
                 self.set_leader(LeaderAction { at, node: host }, Duration::ZERO);
             }
-            // A deposed leader is no longer stale once it hears from another node.
-            EventKind::Deliver { from, .. } if self.is_node(host) && self.is_node(from) => {
-                self.stale_leaders.remove(&host);
-            }
-            EventKind::Deliver { from, .. } if self.is_node(host) => self.on_request(at, host, from),
+            EventKind::Deliver { from, .. } if self.is_node(host) => self.on_delivery_to_node(at, host, from),
             EventKind::Send {
                 to, message, payload, ..
             } if self.is_node(host) && !self.is_node(to) => {
@@ -127,6 +123,15 @@ impl ClientCoverage {
             }
             EventKind::Crash => self.on_crash(host),
             _ => {}
+        }
+    }
+
+    fn on_delivery_to_node(&mut self, at: ScenarioTime, node: HostId, sender: HostId) {
+        if self.is_node(sender) {
+            // A deposed leader is no longer stale once it hears from another node.
+            self.stale_leaders.remove(&node);
+        } else {
+            self.on_request(at, node, sender);
         }
     }
 

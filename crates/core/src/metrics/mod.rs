@@ -301,6 +301,14 @@ mod tests {
         assert_eq!(run.served_in_time, count(ON_TIME));
         assert_eq!(run.late, count(LATE));
         assert_eq!(run.unserved, count(UNKNOWN) + count(NEVER_SENT));
+    }
+
+    #[test]
+    fn operations_are_counted_for_the_periods_of_the_faults() {
+        let scenario = crate::scenario::load("split-brain").unwrap();
+        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
+
+        let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);
 
         for during in ["faults", "settled"] {
             let OperationCounts {

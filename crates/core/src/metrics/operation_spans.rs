@@ -165,18 +165,16 @@ fn build_timeline(
         && let Some(acknowledger) = operation.acknowledger()
         && let Some(exchange) = index.find_exchange(operation, client, acknowledger.node)
     {
-        let name = run.trace.name(exchange.receiver);
-        let earlier = "earlier attempts that were refused or timed out";
-        builder.push(exchange.sent_at, SpanKind::Lost, earlier.into());
-        builder.push(exchange.arrived_at, SpanKind::Distance, format!("request to {name}"));
-
-        if exchange.receiver == acknowledger.node {
-            push_processing(&mut builder, index, &exchange, operation.request_id, name);
-        } else {
-            let leader = run.trace.name(acknowledger.node);
-            builder.push_exchange(exchange.responded_at, format!("{name} forwards to {leader}"));
-        }
-        builder.push(until, SpanKind::Distance, format!("response from {name}"));
+        push_attempts(
+            &mut builder,
+            run,
+            index,
+            &exchange,
+            operation.request_id,
+            acknowledger.node,
+        );
+        let responder = run.trace.name(exchange.receiver);
+        builder.push(until, SpanKind::Distance, format!("response from {responder}"));
     } else if is_served {
         // The trace does not show which messages completed the operation.
         builder.push_exchange(until, "attempts and responses".into());
@@ -186,6 +184,28 @@ fn build_timeline(
     }
 
     RequestTimeline::new(operation.planned, ended, is_served, builder.spans)
+}
+
+/// Adds the spans from the first attempt until the response of the successful `exchange` is sent.
+fn push_attempts(
+    builder: &mut SpanBuilder,
+    run: &CompletedRun,
+    index: &TraceIndex,
+    exchange: &Exchange,
+    request_id: RequestId,
+    acknowledger: HostId,
+) {
+    let name = run.trace.name(exchange.receiver);
+    let earlier = "earlier attempts that were refused or timed out";
+    builder.push(exchange.sent_at, SpanKind::Lost, earlier.into());
+    builder.push(exchange.arrived_at, SpanKind::Distance, format!("request to {name}"));
+
+    if exchange.receiver == acknowledger {
+        push_processing(builder, index, exchange, request_id, name);
+    } else {
+        let leader = run.trace.name(acknowledger);
+        builder.push_exchange(exchange.responded_at, format!("{name} forwards to {leader}"));
+    }
 }
 
 /// Adds the spans between the arrival of a request at the node `name`, which acknowledged it, and the response.

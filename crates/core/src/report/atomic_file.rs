@@ -30,9 +30,10 @@ fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let existing = std::fs::metadata(path).ok();
     // `/dev/stdout` is also a symbolic link, and points to a regular file if output is redirected.
     let is_device = path.starts_with("/dev") || path.starts_with("/proc");
-    if let Some(existing) = &existing
-        && (is_device || !existing.is_file())
-    {
+    let is_special_file = existing
+        .as_ref()
+        .is_some_and(|metadata| is_device || !metadata.is_file());
+    if is_special_file {
         return std::fs::write(path, content);
     }
     if path.is_symlink() {
@@ -105,6 +106,13 @@ mod tests {
         write_atomic(&path, "two").unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "two");
         assert_eq!(std::fs::read_dir(dir.path().join("new")).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn temporary_file_of_another_process_is_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new/one.txt");
+        write_atomic(&path, "two").unwrap();
 
         // Simulate a process with the same PID that crashed while writing.
         let leftover = path.with_file_name(format!(".one.txt.{}.0", std::process::id()));
@@ -116,6 +124,13 @@ mod tests {
             "tw",
             "another process's temporary file should be untouched"
         );
+    }
+
+    #[test]
+    fn error_names_the_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new/one.txt");
+        write_atomic(&path, "three").unwrap();
 
         let below_a_file = path.join("three.txt");
         let error = write_atomic(&below_a_file, "three").unwrap_err().to_string();

@@ -38,17 +38,13 @@ struct PropertyRow<'a> {
 pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
     let mut rows: Vec<PropertyRow> = Vec::new();
     for (check, status) in &table.0 {
-        let (rank, detail) = match status {
-            PropertyStatus::Violated { .. } => (0, String::new()),
-            PropertyStatus::NotChecked { .. } => (1, String::new()),
-            PropertyStatus::Held { count, unit } => (2, format!(": {}", pluralize(*count, unit))),
-            // These qualify a pass, and would only distract from a violation.
-            PropertyStatus::NoEvidence { .. } if table.verdict() == Verdict::Violation => continue,
-            PropertyStatus::NoEvidence { reason } => (3, format!(": {reason}")),
-            PropertyStatus::NotObservable { reason } => (4, format!(": {reason}")),
-            PropertyStatus::NotApplicable { reason } => (5, format!(": {reason}")),
-        };
+        // A lack of evidence qualifies a pass, and would only distract from a violation.
+        if matches!(status, PropertyStatus::NoEvidence { .. }) && table.verdict() == Verdict::Violation {
+            continue;
+        }
 
+        let rank = rank_worst_first(status);
+        let detail = format_detail(status);
         match rows.iter_mut().find(|row| row.rank == rank && row.detail == detail) {
             Some(row) => row.checks.push(check.name()),
             None => rows.push(PropertyRow {
@@ -64,6 +60,28 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
     rows.into_iter()
         .map(|row| (row.status.replace('_', " "), row.checks.join(", ") + &row.detail))
         .collect()
+}
+
+fn rank_worst_first(status: &PropertyStatus) -> u8 {
+    match status {
+        PropertyStatus::Violated { .. } => 0,
+        PropertyStatus::NotChecked { .. } => 1,
+        PropertyStatus::Held { .. } => 2,
+        PropertyStatus::NoEvidence { .. } => 3,
+        PropertyStatus::NotObservable { .. } => 4,
+        PropertyStatus::NotApplicable { .. } => 5,
+    }
+}
+
+/// Formats the evidence or reason that follows the names of the properties in a row.
+fn format_detail(status: &PropertyStatus) -> String {
+    match status {
+        PropertyStatus::Violated { .. } | PropertyStatus::NotChecked { .. } => String::new(),
+        PropertyStatus::Held { count, unit } => format!(": {}", pluralize(*count, unit)),
+        PropertyStatus::NoEvidence { reason }
+        | PropertyStatus::NotObservable { reason }
+        | PropertyStatus::NotApplicable { reason } => format!(": {reason}"),
+    }
 }
 
 /// Describes how systems handled an operation differently, for example `#267 of client 3, put k0=12 at 9.480 s: raft

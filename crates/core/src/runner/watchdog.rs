@@ -32,11 +32,12 @@ pub fn wait<T>(
         }
 
         let current = progress();
-        stalled = if current.is_some() && current == last {
-            stalled + POLL_INTERVAL
+        let has_stood_still = current.is_some() && current == last;
+        if has_stood_still {
+            stalled += POLL_INTERVAL;
         } else {
-            Duration::ZERO
-        };
+            stalled = Duration::ZERO;
+        }
         last = current;
     }
     Err(RecvTimeoutError::Timeout)

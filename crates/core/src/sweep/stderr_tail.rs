@@ -17,6 +17,21 @@ pub struct StderrTail {
     end: Receiver<()>,
 }
 
+/// Calls `on_line` with each line of `stream`, until the stream ends or fails.
+fn read_lines(stream: impl Read, on_line: impl Fn(&str)) {
+    let mut reader = BufReader::new(stream);
+    let mut line = Vec::new();
+    loop {
+        let result = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
+        if matches!(result, Ok(0) | Err(_)) {
+            return;
+        }
+
+        on_line(&String::from_utf8_lossy(&line));
+        line.clear();
+    }
+}
+
 impl StderrTail {
     /// Starts reading `stream`. Each line, including its line break, is passed to `filter`, and the last `max_lines`
     /// lines that `filter` returns are kept.
@@ -33,20 +48,15 @@ impl StderrTail {
         };
 
         std::thread::spawn(move || {
-            let mut reader = BufReader::new(stream);
-            let mut line = Vec::new();
-            // Stop at an error, or at the end of the stream, where no bytes are read.
-            while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
-                let filtered = filter(&String::from_utf8_lossy(&line));
-                line.clear();
-                let Some(kept) = filtered else { continue };
+            read_lines(stream, |line| {
+                let Some(kept) = filter(line) else { return };
 
                 let mut lines = lock(&lines);
                 lines.push_back(kept);
                 if lines.len() > max_lines {
                     lines.pop_front();
                 }
-            }
+            });
 
             // This tells `wait_for_lines` that the stream has ended.
             drop(end_guard);

@@ -167,23 +167,14 @@ impl SeedTally {
         let (class, reason) = self.classify(failed, reasons);
         self.count(class);
         self.add_coverage(seed, properties);
+        let replaced_by = self.schedule_replacement(seed, class);
 
-        // A seed that is inconclusive by chance gets one replacement, which is not replaced again.
-        let is_replacement = self.pending.remove(&seed);
-        let mut replaced_by = None;
-        if class == SeedClass::InconclusiveByChance && !is_replacement {
-            let replacement = seed.wrapping_add(REPLACEMENT_OFFSET);
-            self.pending.insert(replacement);
-            self.replaced += 1;
-            replaced_by = Some(replacement);
-        }
-
-        let checks = failed.iter().map(|failed| failed.check).collect();
+        let checks = failed.iter().map(|failure| failure.check).collect();
         let explanation = failed
             .first()
-            .map(|failed| failed.explanation.clone())
+            .map(|failure| failure.explanation.clone())
             .unwrap_or_default();
-        let symptoms = failed.iter().flat_map(|failed| failed.symptoms.clone()).collect();
+        let symptoms = failed.iter().flat_map(|failure| failure.symptoms.clone()).collect();
         SeedReport {
             seed,
             class,
@@ -193,6 +184,19 @@ impl SeedTally {
             explanation,
             replaced_by,
         }
+    }
+
+    /// Marks `seed` as done, and returns its replacement if it is inconclusive by chance. A replacement is not replaced.
+    fn schedule_replacement(&mut self, seed: u64, class: SeedClass) -> Option<u64> {
+        let is_replacement = self.pending.remove(&seed);
+        if is_replacement || class != SeedClass::InconclusiveByChance {
+            return None;
+        }
+
+        let replacement = seed.wrapping_add(REPLACEMENT_OFFSET);
+        self.pending.insert(replacement);
+        self.replaced += 1;
+        Some(replacement)
     }
 
     fn count(&mut self, class: SeedClass) {
@@ -283,14 +287,14 @@ impl SeedTally {
         }
 
         let checks = join_check_names(failed);
-        let mut symptoms = failed.iter().flat_map(|failed| &failed.symptoms);
+        let mut symptoms = failed.iter().flat_map(|failure| &failure.symptoms);
         if symptoms.all(|symptom| self.rule.find_known(symptom).is_some()) {
             return (SeedClass::Known, format!("{checks} (known failure)"));
         }
 
         let is_only_unavailable = failed
             .iter()
-            .all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
+            .all(|failure| failure.check == Failure::Check(CheckName::ConnectedMajority));
         if is_only_unavailable && self.rule.unavailable_percent() > 0 {
             let reason = "unavailable despite a connected majority (known limitation)";
             return (SeedClass::Unavailable, reason.into());
@@ -628,36 +632,36 @@ mod tests {
 
     #[test]
     fn search_gives_up_only_while_no_seed_has_a_verdict() {
-        // The error, the profile if the system has been measured, and the number of such errors that ends the search.
-        let rows = [
-            (ErrorClass::InvalidInput, None, 1),
-            (ErrorClass::MissingRequirement, None, 1),
-            (ErrorClass::NoMountNamespace, None, 1),
-            (ErrorClass::UnusableSystem, None, MAX_FAILED_STARTS),
-            (
-                ErrorClass::UnusableSystem,
-                Some(SystemProfile::default()),
-                MAX_SEEDS_AT_LIMIT,
-            ),
-            (ErrorClass::SimulatorLimit, None, MAX_SEEDS_AT_LIMIT),
-        ];
-
-        for (class, profile, max_seeds) in rows {
-            let error = RunError::new(class, "");
-            let mut tally = SeedTally::new(TallyRule {
-                profile,
-                ..generated(0)
-            });
-
-            for seed in 1..max_seeds {
-                assert!(!tally.should_give_up(&error), "{class:?} at seed {seed}");
-                tally.add_error(seed, &error);
-            }
-            assert!(tally.should_give_up(&error), "{class:?}");
-
-            // Once a seed has passed, the same error no longer ends the search.
-            add(&mut tally, 0, None);
-            assert!(!tally.should_give_up(&error), "{class:?}");
+        for class in [
+            ErrorClass::InvalidInput,
+            ErrorClass::MissingRequirement,
+            ErrorClass::NoMountNamespace,
+        ] {
+            assert_gives_up_after(1, class, generated(0));
         }
+        assert_gives_up_after(MAX_FAILED_STARTS, ErrorClass::UnusableSystem, generated(0));
+        assert_gives_up_after(MAX_SEEDS_AT_LIMIT, ErrorClass::SimulatorLimit, generated(0));
+
+        let measured = TallyRule {
+            profile: Some(SystemProfile::default()),
+            ..generated(0)
+        };
+        assert_gives_up_after(MAX_SEEDS_AT_LIMIT, ErrorClass::UnusableSystem, measured);
+    }
+
+    /// Asserts that a search ends once `max_seeds` seeds have had an error of `class`, unless another has passed.
+    fn assert_gives_up_after(max_seeds: u64, class: ErrorClass, rule: TallyRule) {
+        let error = RunError::new(class, "");
+        let mut tally = SeedTally::new(rule);
+
+        for seed in 1..max_seeds {
+            assert!(!tally.should_give_up(&error), "{class:?} at seed {seed}");
+            tally.add_error(seed, &error);
+        }
+        assert!(tally.should_give_up(&error), "{class:?}");
+
+        // Once a seed has passed, the same error no longer ends the search.
+        add(&mut tally, 0, None);
+        assert!(!tally.should_give_up(&error), "{class:?}");
     }
 }

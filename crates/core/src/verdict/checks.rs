@@ -258,26 +258,33 @@ impl CheckInput<'_> {
             .iter()
             .cloned()
             .partition(|panic| all_nodes.contains(panic.host));
-        violations.extend(process_failures::check_panics(self.output, &node_panics));
-        violations.extend(process_failures::check_exits(&self.exit_causes()));
+        let panic = process_failures::check_panics(self.output, &node_panics);
+        let exit = process_failures::check_exits(&self.exit_causes());
+        let test_failures = self.output.assertions.failure.iter().chain(&test_panics);
 
-        if let Some(violation) = self.check_valid_response() {
+        *violations = test_failures
+            .map(|failure| assertion_violation(failure, self.history))
+            .chain(self.check_valid_response())
+            .chain(std::mem::take(violations))
+            .chain(panic)
+            .chain(exit)
+            .collect();
+        self.check_cluster_assertion(&node_panics, violations);
+    }
+
+    /// Adds the cluster's failed assertion, if any: last if one of `node_panics` may have caused it, and otherwise first.
+    fn check_cluster_assertion(&self, node_panics: &[NodePanic], violations: &mut Vec<Violation>) {
+        let Some(failure) = self.target.cluster.failed_assertion() else {
+            return;
+        };
+        let violation = assertion_violation(&failure, self.history);
+
+        // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
+        let is_consequence = node_panics.iter().any(|panic| panic.time <= failure.time);
+        if is_consequence {
+            violations.push(violation);
+        } else {
             violations.insert(0, violation);
-        }
-
-        // Report the test's own assertion failures first.
-        let failures = self.output.assertions.failure.iter().chain(&test_panics);
-        violations.splice(0..0, failures.map(|failure| assertion_violation(failure, self.history)));
-
-        if let Some(failure) = self.target.cluster.failed_assertion() {
-            let violation = assertion_violation(&failure, self.history);
-            // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
-            let is_consequence = node_panics.iter().any(|panic| panic.time <= failure.time);
-            if is_consequence {
-                violations.push(violation);
-            } else {
-                violations.insert(0, violation);
-            }
         }
     }
 

@@ -77,31 +77,36 @@ pub(crate) fn find_connected_majorities(
     }
 
     let intervals = connectivity_intervals(spec, trace, slack);
+    let mut majorities = successive_majorities(&intervals)?;
+    for majority in &mut majorities {
+        majority.until = majority.until.min(search_end);
+    }
+    majorities.retain(|majority| majority.until > majority.from + min_duration);
+    Ok(majorities)
+}
+
+/// Returns the majorities of `intervals` in order, each for as long as it stays connected. Their periods may overlap.
+fn successive_majorities(intervals: &[Connectivity]) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
     let mut majorities = Vec::new();
     let mut first_index = 0;
     while first_index < intervals.len() {
         // The majority is connected throughout `intervals[first_index..end_index]`.
-        let (majority, end_index) = longest_lasting_majority(&intervals, first_index)?;
-        let from = intervals[first_index].from;
-        let until = intervals
-            .get(end_index)
-            .map_or(search_end, |next| next.from.min(search_end));
-        if let Some(Majority { nodes, clients }) = majority
-            && until > from + min_duration
-        {
+        let (majority, end_index) = longest_lasting_majority(intervals, first_index)?;
+        let next_interval = intervals.get(end_index);
+        if let Some(Majority { nodes, clients }) = majority {
             majorities.push(ConnectedMajority {
                 nodes,
                 clients,
-                from,
-                until,
+                from: intervals[first_index].from,
+                until: next_interval.map_or(ScenarioTime::NEVER, |next| next.from),
             });
         }
 
-        if end_index == intervals.len() {
+        if next_interval.is_none() {
             break;
         }
         // The next majority may already have been connected before this one ended.
-        first_index = earliest_start(&intervals, end_index)?;
+        first_index = earliest_start(intervals, end_index)?;
     }
     Ok(majorities)
 }
@@ -641,14 +646,17 @@ faults = [{faults}]"#
     }
 
     #[test]
-    fn only_faults_within_the_majority_end_it() {
+    fn fault_outside_the_majority_does_not_end_it() {
         // The partition leaves n1, n2 and n3, in the east, as the majority.
         let throughout = east(PARTITION_START_MS, PARTITION_END_MS);
         assert_eq!(
             majorities_with_extra_fault(r#"fault = "crash", target = "n5""#),
             throughout
         );
+    }
 
+    #[test]
+    fn fault_within_the_majority_ends_it() {
         // Up to 25 ms and 1000 ppm would be negligible. The period before the extra fault is too short to be listed.
         let within = [
             r#"fault = "pause", target = "n2""#,
@@ -668,8 +676,10 @@ faults = [{faults}]"#
                 "{fault}"
             );
         }
+    }
 
-        // Writes started on the slow disk finish after the fault ends.
+    #[test]
+    fn majority_resumes_only_when_the_writes_on_a_slow_disk_have_finished() {
         assert_eq!(
             majorities_with_extra_fault(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#),
             east(EXTRA_FAULT_END_MS + 900, PARTITION_END_MS)

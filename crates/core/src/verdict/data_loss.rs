@@ -81,12 +81,25 @@ pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(ScenarioT
 }
 
 /// Returns whether the nodes other than `lost` are a majority of every set of voters that may be in effect at the end
-/// of the run: those of the last committed configuration, and of any later one.
+/// of the run.
 fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
     if lost.is_empty() {
         return true;
     }
 
+    let all: HostSet = trace.node_ids().collect();
+    let intact = all.difference(lost);
+    let configurations = final_configurations(trace);
+    if configurations.is_empty() {
+        return intact.is_majority_of(all);
+    }
+    configurations
+        .iter()
+        .all(|configuration| configuration.is_quorum(intact))
+}
+
+/// Returns the last committed configuration and any later ones, or all configurations if none is committed.
+fn final_configurations(trace: &Trace) -> Vec<Configuration> {
     let mut configurations = Vec::new();
     let mut commits = Vec::new();
     for event in &trace.events {
@@ -101,19 +114,11 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
         }
     }
 
-    let all: HostSet = trace.node_ids().collect();
-    let intact = all.difference(lost);
-    if configurations.is_empty() {
-        return intact.is_majority_of(all);
-    }
-
     let positions = configurations.iter().map(|configuration| configuration.position);
     if let Some(last_committed) = positions.filter(|position| is_committed(*position, &commits)).max() {
         configurations.retain(|configuration| configuration.position >= last_committed);
     }
     configurations
-        .iter()
-        .all(|configuration| configuration.is_quorum(intact))
 }
 
 /// A configuration in a node's log.

@@ -114,30 +114,32 @@ impl ExitCauses<'_> {
     fn has_damaged_disk(&self, exit: &NodeExit) -> bool {
         // A wipe gives the node a new disk.
         let disk_installed_at = self.last_wipe(exit).unwrap_or(ScenarioTime::ZERO);
+        self.has_corrupt_file(exit, disk_installed_at)
+            || self.has_power_loss_after_ignored_sync(exit, disk_installed_at)
+    }
+
+    fn has_corrupt_file(&self, exit: &NodeExit, disk_installed_at: ScenarioTime) -> bool {
+        let is_corruption = |kind: &FaultKind| matches!(kind, FaultKind::CorruptFile(_));
+        self.events_until(exit)
+            .filter(|event| event.time >= disk_installed_at && matches!(event.kind, EventKind::FaultStart { .. }))
+            .any(|event| targets(self.spec, event, is_corruption).contains(exit.host))
+    }
+
+    fn has_power_loss_after_ignored_sync(&self, exit: &NodeExit, disk_installed_at: ScenarioTime) -> bool {
         let spans = fault_spans(&self.output.trace);
-        let mut has_ignored_sync = false;
+        let starts_ignoring_syncs = |event: &Event| {
+            let EventKind::FaultStart { fault, .. } = event.kind else {
+                return false;
+            };
+            let unsynced = targets(self.spec, event, |kind| matches!(kind, FaultKind::LostSync(_)));
+            // A fault that ignores syncs also affects a disk that is installed while it lasts.
+            unsynced.contains(exit.host) && spans[&(fault as usize)].until > disk_installed_at
+        };
 
-        for event in self.events_until(exit) {
-            let is_current_disk = event.time >= disk_installed_at;
-            match event.kind {
-                EventKind::FaultStart { fault, .. } => {
-                    let damaged = targets(self.spec, event, |kind| matches!(kind, FaultKind::CorruptFile(_)));
-                    if is_current_disk && damaged.contains(exit.host) {
-                        return true;
-                    }
-
-                    // A fault that ignores syncs also affects a disk that is installed while it lasts.
-                    let unsynced = targets(self.spec, event, |kind| matches!(kind, FaultKind::LostSync(_)));
-                    let fault_end = spans[&(fault as usize)].until;
-                    has_ignored_sync |= unsynced.contains(exit.host) && fault_end > disk_installed_at;
-                }
-                EventKind::PowerOff { .. } if event.host == exit.host && is_current_disk && has_ignored_sync => {
-                    return true;
-                }
-                _ => {}
-            }
-        }
-        false
+        self.events_until(exit)
+            .skip_while(|event| !starts_ignoring_syncs(event))
+            .filter(|event| event.host == exit.host && event.time >= disk_installed_at)
+            .any(|event| matches!(event.kind, EventKind::PowerOff { .. }))
     }
 
     /// Returns the operations between `from` and `exit` that its node has acknowledged.

@@ -251,27 +251,26 @@ impl StartFailure<'_> {
 
 /// Returns the last starts of `node` that have failed in a row, latest first.
 fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>> {
-    let mut failures = Vec::new();
-    let mut next_start = None;
-
-    // This goes back in time, so `next_start` is the start that the previous iteration examined.
-    for start in start_times(output, node) {
-        let is_last_process = next_start.is_none();
+    let failure_of = |start: ScenarioTime, next_start: Option<ScenarioTime>| {
         let startup = start..start + STARTUP_WINDOW;
         let mut exits = output.exits.iter();
-        match exits.find(|exit| exit.host == node && startup.contains(&exit.time)) {
-            Some(exit) => failures.push(StartFailure {
-                start,
-                exit,
-                next_start,
-            }),
-            // The run may have ended before the very last process could fail.
-            None if is_last_process => {}
-            None => break,
-        }
-        next_start = Some(start);
-    }
-    failures
+        let exit = exits.find(|exit| exit.host == node && startup.contains(&exit.time))?;
+        Some(StartFailure {
+            start,
+            exit,
+            next_start,
+        })
+    };
+    let starts_latest_first: Vec<ScenarioTime> = start_times(output, node).collect();
+
+    // The last start need not have failed, because the run may have ended first.
+    let last_failure = starts_latest_first.first().and_then(|start| failure_of(*start, None));
+    let earlier_failures = starts_latest_first.windows(2).map_while(|pair| {
+        let next_start = pair[0];
+        let start = pair[1];
+        failure_of(start, Some(next_start))
+    });
+    last_failure.into_iter().chain(earlier_failures).collect()
 }
 
 #[cfg(test)]

@@ -337,6 +337,20 @@ impl TableBuilder<'_> {
 
     /// Adds the properties of availability and recovery, each with its evidence or the reason why it has none.
     fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
+        self.add_availability_properties(recovery);
+        self.add_catch_up(recovery);
+
+        match recovery.served_clients {
+            Ok(clients) => {
+                self.require(&[Liveness], clients, "served client");
+                self.add_convergence(recovery);
+            }
+            Err(reason) => self.not_applicable(&[Liveness, Convergence], reason),
+        }
+    }
+
+    /// Adds the promised availability during faults and during membership changes.
+    fn add_availability_properties(&mut self, recovery: &RecoveryEvidence) {
         if self.input.properties.availability == PromisedAvailability::WithMajority {
             if recovery.majorities > 0 {
                 self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
@@ -355,7 +369,9 @@ impl TableBuilder<'_> {
                 "undisturbed membership change",
             );
         }
+    }
 
+    fn add_catch_up(&mut self, recovery: &RecoveryEvidence) {
         let commits = self.count_events(is_commit);
         if commits > 0 && !self.input.uses_node_protocol() {
             if recovery.has_idle_period {
@@ -363,14 +379,6 @@ impl TableBuilder<'_> {
             } else {
                 self.no_evidence(&[CatchUp], "idle period after the faults", "use fewer operations");
             }
-        }
-
-        match recovery.served_clients {
-            Ok(clients) => {
-                self.require(&[Liveness], clients, "served client");
-                self.add_convergence(recovery);
-            }
-            Err(reason) => self.not_applicable(&[Liveness, Convergence], reason),
         }
     }
 

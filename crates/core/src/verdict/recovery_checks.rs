@@ -72,12 +72,13 @@ impl CheckInput<'_> {
         let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
         let has_idle_period = self.check_catch_up(&loss, violations);
 
-        // If either search reaches its limit, record that, and continue as if it had found no majority.
-        let majority_count = self.check_connected_majority(violations);
-        let majority_clients = self.final_majority_clients();
-        let is_majority_checked = majority_count.is_ok() && majority_clients.is_ok();
-        let majority_count = majority_count.unwrap_or(0);
-        let majority_clients = majority_clients.unwrap_or(None);
+        let search_during_faults = self.check_connected_majority(violations);
+        let search_at_end = self.final_majority_clients();
+        let is_majority_checked = search_during_faults.is_ok() && search_at_end.is_ok();
+
+        // A search that has reached its limit counts as having found no majority.
+        let majority_count = search_during_faults.unwrap_or(0);
+        let majority_clients = search_at_end.unwrap_or(None);
 
         let liveness = self.check_liveness(majority_clients, &loss, violations);
         let settled_changes = self.check_reconfiguration(violations);
@@ -121,22 +122,9 @@ impl CheckInput<'_> {
         }
 
         let timing = &self.spec.settings.timing;
-        let other_faults = self
-            .plan
-            .faults()
-            .iter()
-            .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
-        let first_other_fault = other_faults.map(|fault| fault.start()).min();
-
         let params = ReconfigurationParams {
             settle: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max(),
-            // Only changes before any other fault are examined. Lost or late messages can also depose a leader, so if
-            // there are any, no change is.
-            healthy_until: if self.output.message_faults.is_empty() {
-                first_other_fault.unwrap_or(timing.end())
-            } else {
-                ScenarioTime::ZERO
-            },
+            healthy_until: self.end_of_undisturbed_period(),
         };
 
         let report = reconfiguration::check(&self.output.trace, &params);
@@ -144,6 +132,22 @@ impl CheckInput<'_> {
             violations.push(violation);
         }
         report.settled_changes
+    }
+
+    /// Returns the time until which no fault other than a membership change can have deposed a leader.
+    fn end_of_undisturbed_period(&self) -> ScenarioTime {
+        // Lost or late messages can do so at any time.
+        if !self.output.message_faults.is_empty() {
+            return ScenarioTime::ZERO;
+        }
+
+        let other_faults = self
+            .plan
+            .faults()
+            .iter()
+            .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
+        let first_other_fault = other_faults.map(|fault| fault.start()).min();
+        first_other_fault.unwrap_or(self.spec.settings.timing.end())
     }
 
     /// Returns the largest delay that does not make a link or a node unhealthy.

@@ -3,7 +3,7 @@
 use crate::fixtures;
 use schism_core::check::CheckName;
 use schism_core::report::explanation::Explanation;
-use schism_core::run::{RunOptions, run};
+use schism_core::run::{CompletedRun, RunOptions, run};
 use schism_kv::RAFT_LOCAL_READS;
 
 #[test]
@@ -11,17 +11,17 @@ fn passing_run_has_no_explanation() {
     assert_eq!(Explanation::from_run(&fixtures::passing_run()), None);
 }
 
-#[test]
-fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
-    // The scenario partitions the first leader, n1, into the minority, where it keeps serving reads.
+/// Returns a run that partitions the first leader, n1, into the minority, where it keeps serving reads.
+fn stale_read_run() -> CompletedRun {
     let seed = 7;
-    let run = run(&fixtures::scenario(), RAFT_LOCAL_READS, seed, &RunOptions::default()).unwrap();
+    run(&fixtures::scenario(), RAFT_LOCAL_READS, seed, &RunOptions::default()).unwrap()
+}
+
+#[test]
+fn stale_read_is_explained_by_the_partition_and_the_election() {
+    let run = stale_read_run();
     let Explanation {
-        violation,
-        rule,
-        steps,
-        logs,
-        ..
+        violation, rule, steps, ..
     } = Explanation::from_run(&run).unwrap();
     assert_eq!(violation.check, CheckName::ReadIndex);
     assert!(rule.contains("section 8"), "{rule}");
@@ -36,9 +36,14 @@ fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     .map(position);
     assert!(positions.is_sorted(), "{steps:#?}");
     assert!(steps[position("acknowledges")].is_evidence);
+}
+
+#[test]
+fn stale_read_is_explained_by_the_logs() {
+    let run = stale_read_run();
 
     // The table has a column of headings, and then one for each node, which the first row names.
-    let rows = logs.unwrap().rows;
+    let rows = Explanation::from_run(&run).unwrap().logs.unwrap().rows;
     let node_names = &rows[0];
     let old_leader_column = 1;
     let new_leader_column = node_names.iter().rposition(|name| name.ends_with("leader")).unwrap();

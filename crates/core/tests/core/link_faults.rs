@@ -162,10 +162,23 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
         .collect()
 }
 
+/// Describes what became of a message that was sent at `sent_ms`, and arrived at each of `arrivals_ms`.
+fn classify_delivery(sent_ms: u64, arrivals_ms: &[u64]) -> &'static str {
+    const TOLERANCE_MS: u64 = 2;
+    let expected_latency_ms = LATENCY_MS..=LATENCY_MS + TOLERANCE_MS;
+
+    match arrivals_ms {
+        [] => "dropped",
+        [at_ms] if expected_latency_ms.contains(&(at_ms - sent_ms)) => "in time",
+        [at_ms] if *at_ms < WINDOW_MS.end => "late",
+        [_] => "after the fault",
+        _ => "duplicated",
+    }
+}
+
 /// Lists the outcomes of the messages that were sent during `fault`. Asserts that those before it and long after it
 /// arrived in time.
 fn outcomes_during(fault: &str, arrivals: &Arrivals, transport: Transport) -> String {
-    const TOLERANCE_MS: u64 = 2;
     // Messages are not checked while the connections are first established, or while they recover from the fault.
     const STARTUP_MS: u64 = 500;
     const RECOVERY_MS: u64 = 1500;
@@ -174,13 +187,7 @@ fn outcomes_during(fault: &str, arrivals: &Arrivals, transport: Transport) -> St
     for number in 0..MESSAGE_COUNT {
         let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
         let times = arrivals.times(transport, number);
-        let outcome = match times.as_slice() {
-            [] => "dropped",
-            [_, _, ..] => "duplicated",
-            [at_ms] if (LATENCY_MS..=LATENCY_MS + TOLERANCE_MS).contains(&(at_ms - sent_ms)) => "in time",
-            [at_ms] if *at_ms < WINDOW_MS.end => "late",
-            _ => "after the fault",
-        };
+        let outcome = classify_delivery(sent_ms, &times);
 
         let is_due_before_fault = (STARTUP_MS..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms);
         let is_sent_after_recovery = sent_ms > WINDOW_MS.end + RECOVERY_MS;

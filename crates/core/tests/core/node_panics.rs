@@ -55,15 +55,13 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
     let spec = scenario.generate(seed).unwrap();
 
     let outcome_with_panic_on = |panicking_node| {
-        let cluster = RAFT.instantiate(&spec.settings).cluster;
-        let cluster = (Box::new(PanickingCluster {
-            cluster,
+        let panicking: Box<dyn Cluster> = Box::new(PanickingCluster {
+            cluster: RAFT.instantiate(&spec.settings).cluster,
             panicking_node,
-        }) as Box<dyn Cluster>)
-            .into();
+        });
         let target = RunTarget {
             name: "raft".to_owned(),
-            cluster,
+            cluster: panicking.into(),
             checker: None,
         };
         execute_target(&spec, &target, &RunOptions::default())

@@ -49,7 +49,7 @@ fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
 }
 
 #[test]
-fn builtin_scenarios_have_descriptions_and_expectations() {
+fn builtin_scenarios_are_loaded_by_name() {
     assert_eq!(
         builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(),
         built_in_scenarios()
@@ -58,6 +58,13 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
 
     for (name, scenario) in builtin_scenarios() {
         assert_eq!(scenario.settings.name, name);
+        assert_eq!(load(name).unwrap(), scenario);
+    }
+}
+
+#[test]
+fn builtin_scenarios_have_descriptions() {
+    for (name, scenario) in builtin_scenarios() {
         assert!(
             scenario.settings.description.lines().count() >= 8,
             "{name} needs a description"
@@ -66,7 +73,12 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
             scenario.settings.description.contains("Watch for"),
             "{name} should say what to watch for"
         );
+    }
+}
 
+#[test]
+fn builtin_scenarios_have_expectations() {
+    for (name, scenario) in builtin_scenarios() {
         assert!(
             scenario.settings.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
             "{name} should have an expectation for dual-primary"
@@ -82,7 +94,12 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
             );
         }
         assert_eq!(scenario.settings.expect["raft"].safety, ExpectedSafety::Holds);
+    }
+}
 
+#[test]
+fn builtin_scenarios_have_reads_and_cas() {
+    for (name, scenario) in builtin_scenarios() {
         // `registers` shows what is possible without consensus, so it has no compare-and-swap.
         assert_eq!(
             scenario.workload.cas == 0,
@@ -90,7 +107,6 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
             "only `registers` should lack cas: {name}"
         );
         assert!(scenario.workload.get > 0, "{name} should have reads");
-        assert_eq!(load(name).unwrap(), scenario);
     }
 }
 
@@ -631,11 +647,11 @@ fn docs_list_every_fault_trigger_event_and_coverage_point() {
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/faults.md")).unwrap();
 
     // Two sections have tables of other names.
-    let describes_fields = |section: &&str| {
+    let lists_other_names = |section: &&str| {
         let title = section.lines().next().unwrap_or_default();
         title.ends_with(" Fault origins") || title.ends_with(" Recordings")
     };
-    let sections = document.split("\n##").filter(|section| !describes_fields(section));
+    let sections = document.split("\n##").filter(|section| !lists_other_names(section));
     let documented: Vec<&str> = sections.flat_map(str::lines).filter_map(table_row_name).collect();
 
     let points = CoveragePoint::ALL.iter().map(|point| point.name());
@@ -675,9 +691,9 @@ fn top_level_fields() -> BTreeSet<String> {
 #[test]
 fn fault_reference_shows_the_default_values() {
     let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
-    let (_, rest) = page.split_once("## Scenario file format").unwrap();
-    let (_, file) = rest.split_once("```toml\n").unwrap();
-    let (file, _) = file.split_once("```").unwrap();
+    let (_, section) = page.split_once("## Scenario file format").unwrap();
+    let (_, after_fence) = section.split_once("```toml\n").unwrap();
+    let (file, _) = after_fence.split_once("```").unwrap();
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
 
     // The first nine lines have only the required fields, so parsing them gives the default of every other field.

@@ -13,7 +13,7 @@ use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{DropReason, EventKind, HostId};
 use schism_kv::{DUAL_PRIMARY, RAFT};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
@@ -43,6 +43,32 @@ fn run_on_both(scenario: &Scenario, system: System, seeds: SeedRange) -> Vec<[Ru
         .collect()
 }
 
+/// The availability on turmoil minus that on the fast simulator, in percentage points, over the seeds of a scenario.
+struct AvailabilityGap {
+    mean: f64,
+    std_error: f64,
+}
+
+impl AvailabilityGap {
+    fn new(outcomes: &[[RunOutcome; 2]]) -> AvailabilityGap {
+        let differences: Vec<f64> = outcomes
+            .iter()
+            .map(|[on_turmoil, on_fast]| served_percent(on_turmoil) - served_percent(on_fast))
+            .collect();
+        let (mean, std_error) = mean_and_standard_error(&differences);
+        AvailabilityGap { mean, std_error }
+    }
+
+    fn is_significant(&self) -> bool {
+        self.mean.abs() > TOLERANCE_POINTS + 4.0 * self.std_error
+    }
+
+    fn describe(&self) -> String {
+        let AvailabilityGap { mean, std_error } = self;
+        format!("availability on turmoil minus fast is {mean:+.1} points (standard error {std_error:.1})")
+    }
+}
+
 /// Runs every built-in scenario on both simulators. Each run must be as expected, no scenario may show a significant
 /// difference in availability, and at least two thirds of them must agree within the tolerance.
 fn assert_simulators_agree(system: System) {
@@ -55,31 +81,29 @@ fn assert_simulators_agree(system: System) {
         .collect();
 
     let mut problems = Vec::new();
-    let mut mean_differences = Vec::new();
-    for (scenario, outcomes) in scenarios.into_iter().zip(results) {
-        let mut differences = Vec::new();
-        for [on_turmoil, on_fast] in &outcomes {
-            problems.extend(describe_problems(&scenario, on_turmoil));
-            problems.extend(describe_problems(&scenario, on_fast));
-            differences.push(served_percent(on_turmoil) - served_percent(on_fast));
+    for (scenario, outcomes) in scenarios.iter().zip(&results) {
+        for outcome in outcomes.iter().flatten() {
+            problems.extend(describe_problems(scenario, outcome));
         }
-        let (mean, std_error) = mean_and_standard_error(&differences);
-        mean_differences.push(mean.abs());
+    }
 
-        if seeds.count() >= MIN_SEEDS_FOR_STATISTICS {
-            let name = &scenario.settings.name;
-            let difference = format!("{mean:+.1} points (standard error {std_error:.1})");
-            let line = format!("{system} in {name}: availability on turmoil minus fast is {difference}");
+    let gaps: Vec<_> = results.iter().map(|outcomes| AvailabilityGap::new(outcomes)).collect();
+    if seeds.count() >= MIN_SEEDS_FOR_STATISTICS {
+        for (scenario, gap) in scenarios.iter().zip(&gaps) {
+            let line = format!("{system} in {}: {}", scenario.settings.name, gap.describe());
             println!("{line}");
-
-            let is_significant = mean.abs() > TOLERANCE_POINTS + 4.0 * std_error;
-            if is_significant {
+            if gap.is_significant() {
                 problems.push(line);
             }
         }
     }
-    assert!(problems.is_empty(), "{}", problems.join("\n"));
 
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+    assert_two_thirds_are_within_tolerance(&gaps);
+}
+
+fn assert_two_thirds_are_within_tolerance(gaps: &[AvailabilityGap]) {
+    let mean_differences: Vec<f64> = gaps.iter().map(|gap| gap.mean.abs()).collect();
     let agreeing = mean_differences
         .iter()
         .filter(|points| **points <= TOLERANCE_POINTS)
@@ -257,26 +281,27 @@ fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
         let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), RAFT, seed);
         let blocked_link = (from, to);
 
-        // Nothing arrives over the blocked link during the fault, and the partition drops nothing on any other link.
-        let mut dropped = 0;
-        for event in &run.trace.events {
-            match event.kind {
-                EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. }
-                    if is_during(event.time) =>
-                {
-                    assert_ne!((sender, event.host), blocked_link, "{event:?}");
-                }
-                EventKind::Drop {
-                    to: receiver,
-                    reason: DropReason::Partition,
-                    ..
-                } => {
-                    assert_eq!((event.host, receiver), blocked_link, "{event:?}");
-                    dropped += 1;
-                }
-                _ => {}
+        for event in run.trace.events.iter().filter(|event| is_during(event.time)) {
+            if let EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. } = event.kind {
+                assert_ne!((sender, event.host), blocked_link, "{event:?}");
             }
         }
-        assert!(dropped > 0, "from {from} to {to}");
+        assert_eq!(links_with_partition_drops(&run), [blocked_link].into());
     }
+}
+
+/// Returns the sender and receiver of the messages that a partition has dropped.
+fn links_with_partition_drops(run: &CompletedRun) -> BTreeSet<(HostId, HostId)> {
+    let mut links = BTreeSet::new();
+    for event in &run.trace.events {
+        if let EventKind::Drop {
+            to,
+            reason: DropReason::Partition,
+            ..
+        } = event.kind
+        {
+            links.insert((event.host, to));
+        }
+    }
+    links
 }

@@ -95,7 +95,12 @@ fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
     assert!(fired.iter().all(|fault| !fault.kind.targets_trigger_node()));
     assert!(fired.is_sorted_by_key(|fault| fault.at_ms));
 
-    // The first fault waits for an election, and starts at the first tick after it.
+    assert_first_fault_starts_at_tick_after_election(run, tick_ms);
+    assert_start_events_follow_plan(run);
+}
+
+fn assert_first_fault_starts_at_tick_after_election(run: &CompletedRun, tick_ms: u64) {
+    let fired = run.plan.faults();
     let elected = run
         .trace
         .events
@@ -108,8 +113,11 @@ fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
         (elected.as_millis() + 1).next_multiple_of(tick_ms),
         "{fired:?}"
     );
+}
 
-    // The events refer to the faults by their positions in the sorted list, and none has a role left to resolve.
+/// Asserts that the events refer to the faults by their positions in the plan, and that none has a role to resolve.
+fn assert_start_events_follow_plan(run: &CompletedRun) {
+    let fired = run.plan.faults();
     let kinds = run.trace.events.iter().map(|event| event.kind);
     let starts: Vec<EventKind> = kinds
         .filter(|kind| matches!(kind, EventKind::FaultStart { .. }))

@@ -62,15 +62,16 @@ impl DebugArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
         // One step and one trial are named, so exactly one of each is loaded.
-        let loaded = self
+        let loaded_step = self
             .course_dir
             .load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?
             .remove(0);
-        let step = loaded.step;
-        let trial = loaded.trials[0].trial;
+        let loaded_trial = &loaded_step.trials[0];
+        let step = loaded_step.step;
+        let trial = loaded_trial.trial;
         let submission = find_single_submission(&self.dir)?;
 
-        let failure = self.minimize(&submission, step, &loaded.trials[0], terminal)?;
+        let failure = self.minimize(&submission, step, loaded_trial, terminal)?;
         let Some(MinimizedFailure { failed, reduction }) = failure else {
             terminal.print_report(&DebugReport::default());
             return Ok(CommandStatus::Expected);

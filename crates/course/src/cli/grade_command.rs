@@ -48,14 +48,8 @@ pub(crate) struct GradeArgs {
 impl GradeArgs {
     /// Grades the submissions, and prints each row as soon as it is known.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        // Hide the salt file from the sandbox only if it is a regular file, because a pipe has no path to hide. Resolve
-        // the path before reading the salt, because a path such as `/dev/fd/3` is valid only while the descriptor is
-        // open.
-        let salt_file = self
-            .salt_file
-            .as_ref()
-            .filter(|file| file.is_file())
-            .and_then(|file| file.canonicalize().ok());
+        // A path such as `/dev/fd/3` is valid only while the descriptor is open, so resolve it before reading the salt.
+        let salt_file = self.resolve_salt_file();
         let salt = load_salt(self.salt_file.as_deref())?;
 
         let course = self.course_dir.read()?;
@@ -102,6 +96,12 @@ impl GradeArgs {
             gradebook.finish_student()?;
         }
         gradebook.finish()
+    }
+
+    /// Returns the canonical path of the salt file if it is a regular file. A pipe has no path to hide from the sandbox.
+    fn resolve_salt_file(&self) -> Option<PathBuf> {
+        let file = self.salt_file.as_ref().filter(|file| file.is_file())?;
+        file.canonicalize().ok()
     }
 }
 
@@ -173,8 +173,8 @@ impl StudentGrading<'_> {
         Ok(())
     }
 
-    /// Runs a step's trials. After a timeout, the remaining trials are skipped, because they would probably time out
-    /// too.
+    /// Runs a step's trials. The remaining trials are skipped after a timeout, which they would probably repeat, after
+    /// the loss of the grader, and with `--until-failure` after any failure.
     fn grade_step(
         &mut self,
         loaded_step: &LoadedStep,

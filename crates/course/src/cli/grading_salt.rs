@@ -40,23 +40,15 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
         };
     }
 
-    let salt = match (file, &variable) {
-        (None, None) => None,
-        (None, Some(text)) => {
-            let text = text
-                .to_str()
-                .ok_or_else(|| CliError::Usage(format!("{SALT_VAR} is not valid UTF-8")))?;
-            Some(parse_salt(text, SALT_VAR)?)
-        }
-        (Some(path), _) if path == Path::new(STDIN_NAME) => {
-            let text = std::io::read_to_string(std::io::stdin())?;
-            Some(parse_salt(&text, STDIN_NAME)?)
-        }
-        (Some(path), _) => {
-            let to_error = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
-            let text = std::fs::read_to_string(path).map_err(to_error)?;
-            Some(parse_salt(&text, &path.display().to_string())?)
-        }
+    let salt = if let Some(path) = file {
+        Some(read_salt_file(path)?)
+    } else if let Some(value) = &variable {
+        let text = value
+            .to_str()
+            .ok_or_else(|| CliError::Usage(format!("{SALT_VAR} is not valid UTF-8")))?;
+        Some(parse_salt(text, SALT_VAR)?)
+    } else {
+        None
     };
 
     let is_visible_in_proc = variable.is_some() || file == Some(Path::new(STDIN_NAME));
@@ -64,6 +56,18 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
         reexec(salt.as_deref().unwrap_or_default())?;
     }
     Ok(salt)
+}
+
+/// Reads the salt from `path`, which may name the standard input.
+fn read_salt_file(path: &Path) -> Result<String, CliError> {
+    if path == Path::new(STDIN_NAME) {
+        let text = std::io::read_to_string(std::io::stdin())?;
+        return parse_salt(&text, STDIN_NAME);
+    }
+
+    let to_error = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
+    let text = std::fs::read_to_string(path).map_err(to_error)?;
+    parse_salt(&text, &path.display().to_string())
 }
 
 fn parse_salt(text: &str, source: &str) -> Result<String, CliError> {

@@ -57,23 +57,29 @@ fn check_destination(path: &Path, submission: &Submission, class: &[Submission])
 
     for part in path.ancestors() {
         let is_in_own_submission = part.starts_with(&submission.root);
-        if is_in_own_submission {
-            let is_special = part
-                .symlink_metadata()
-                .is_ok_and(|entry| !entry.is_dir() && !entry.is_file());
-            if is_special {
-                return Err(reject(part, "is a link or a special file"));
-            }
-        } else {
-            let is_classmate = class.iter().any(|other| other.root == part);
-            let contains_own_submission = submission.root.starts_with(part);
-            let has_other_manifest = part.join(MANIFEST_FILE).is_file() && !contains_own_submission;
-            if is_classmate || has_other_manifest {
-                return Err(reject(part, "is another submission"));
-            }
+        if is_in_own_submission && is_link_or_special_file(part) {
+            return Err(reject(part, "is a link or a special file"));
+        }
+        if !is_in_own_submission && is_other_submission(part, submission, class) {
+            return Err(reject(part, "is another submission"));
         }
     }
     Ok(())
+}
+
+fn is_link_or_special_file(path: &Path) -> bool {
+    path.symlink_metadata()
+        .is_ok_and(|entry| !entry.is_dir() && !entry.is_file())
+}
+
+/// Returns whether `dir`, which is not within `own`, is the root of another submission, of `class` or not.
+fn is_other_submission(dir: &Path, own: &Submission, class: &[Submission]) -> bool {
+    if class.iter().any(|other| other.root == dir) {
+        return true;
+    }
+
+    let contains_own_submission = own.root.starts_with(dir);
+    dir.join(MANIFEST_FILE).is_file() && !contains_own_submission
 }
 
 /// Formats an absolute path as a `file` URL (RFC 8089).

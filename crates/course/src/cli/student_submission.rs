@@ -160,7 +160,8 @@ fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
     }
 }
 
-fn read_manifest(path: &Path) -> Result<SubmissionManifest, GradingProblem> {
+/// Checks that the manifest at `path` exists, and is a regular file.
+fn check_manifest_type(path: &Path) -> Result<(), GradingProblem> {
     let Ok(metadata) = path.symlink_metadata() else {
         let message = format!(
             "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a \
@@ -176,6 +177,11 @@ fn read_manifest(path: &Path) -> Result<SubmissionManifest, GradingProblem> {
         let message = format!("{MANIFEST_FILE} is not a regular file");
         return Err(GradingProblem::new(GradeState::Unreadable, message));
     }
+    Ok(())
+}
+
+fn read_manifest(path: &Path) -> Result<SubmissionManifest, GradingProblem> {
+    check_manifest_type(path)?;
 
     let unreadable = |reason: String| GradingProblem::new(GradeState::Unreadable, format!("{MANIFEST_FILE}: {reason}"));
     let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;

@@ -162,20 +162,11 @@ impl Diagnosis {
             return diagnose_inconclusive(run);
         };
 
-        let symptom_note = match (cause, symptom) {
-            // A process that has ended serves no client, which needs no explanation.
-            (Some(cause), Some(symptom)) if cause.check != CheckName::Panic => {
-                let explanation = symptom.certificate.to_string();
-                Some(format!("{}: {}", symptom.check.name(), abbreviate(&explanation)))
-            }
-            _ => None,
-        };
-
         Some(Diagnosis {
             reason: FailureReason::Check(*check),
             message: certificate.to_string(),
             rule: certificate.finding.rule().map(str::to_owned),
-            symptom: symptom_note,
+            symptom: describe_symptom(cause, symptom),
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
@@ -199,6 +190,19 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
     let symptom = symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite));
 
     (cause, symptom)
+}
+
+/// Describes the `symptom` as a note on its `cause`, if both are known.
+fn describe_symptom(cause: Option<&Violation>, symptom: Option<&Violation>) -> Option<String> {
+    let cause = cause?;
+    let symptom = symptom?;
+    // A process that has ended serves no client, which needs no explanation.
+    if cause.check == CheckName::Panic {
+        return None;
+    }
+
+    let explanation = symptom.certificate.to_string();
+    Some(format!("{}: {}", symptom.check.name(), abbreviate(&explanation)))
 }
 
 /// Explains a run in which clients gave up on operations, and none was acknowledged.
@@ -240,12 +244,11 @@ fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
         ));
     }
 
-    // Select the first of the reasons with the greatest responsibility. `max_by_key` returns the last.
+    // Select the first of the reasons with the greatest responsibility.
     let reason = run
         .reasons
         .iter()
-        .rev()
-        .max_by_key(|reason| Responsibility::from_requirement(reason.requirement))?;
+        .min_by_key(|reason| std::cmp::Reverse(Responsibility::from_requirement(reason.requirement)))?;
     let responsibility = Responsibility::from_requirement(reason.requirement);
     Some(Diagnosis::new(
         FailureReason::Inconclusive(responsibility),

@@ -61,7 +61,12 @@ impl Starter {
             text.push('\n');
         }
 
-        // Append the reference without its omitted sections, each of which extends to the next `##` or deeper heading.
+        text + &self.format_reference(reference)
+    }
+
+    /// Returns `reference` without local links and omitted sections. A section ends at the next `##` or deeper heading.
+    fn format_reference(&self, reference: &str) -> String {
+        let mut text = String::new();
         let mut is_omitted = false;
         for line in reference.lines() {
             if line.starts_with("##") {

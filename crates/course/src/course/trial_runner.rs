@@ -153,26 +153,33 @@ impl TrialRunner<'_> {
                 return Ok(SeedResult { redrawn, failed: None });
             };
 
-            if let FailureReason::Inconclusive(responsibility) = diagnosis.reason {
-                let count = inconclusive_runs.entry(responsibility).or_insert(0);
-                *count += 1;
-                if *count < max_inconclusive_runs(responsibility) {
-                    redrawn += 1;
-                    seed = rng::hash(first_seed, &[redrawn]) >> (u64::BITS - SEED_BITS);
-                    continue;
-                }
+            let FailureReason::Inconclusive(responsibility) = diagnosis.reason else {
+                let failed = Some(self.failed_run(seed, diagnosis, run));
+                return Ok(SeedResult { redrawn, failed });
+            };
+
+            let count = inconclusive_runs.entry(responsibility).or_insert(0);
+            *count += 1;
+            if *count >= max_inconclusive_runs(responsibility) {
                 if redrawn > 0 {
                     diagnosis.message += &format!("; the {redrawn} seeds tried before this one were inconclusive too");
                 }
+                let failed = Some(self.failed_run(seed, diagnosis, run));
+                return Ok(SeedResult { redrawn, failed });
             }
 
-            let html = match run {
-                Some(run) if diagnosis.reason.concerns_algorithm() => self.render_report(&run),
-                _ => None,
-            };
-            let failed = Some(FailedRun { seed, diagnosis, html });
-            return Ok(SeedResult { redrawn, failed });
+            redrawn += 1;
+            seed = rng::hash(first_seed, &[redrawn]) >> (u64::BITS - SEED_BITS);
         }
+    }
+
+    /// Describes a failure. Only one that concerns the algorithm can have a report.
+    fn failed_run(&self, seed: u64, diagnosis: Diagnosis, run: Option<CompletedRun>) -> FailedRun {
+        let html = match run {
+            Some(run) if diagnosis.reason.concerns_algorithm() => self.render_report(&run),
+            _ => None,
+        };
+        FailedRun { seed, diagnosis, html }
     }
 
     /// Runs one seed. Returns `None` if it passes.

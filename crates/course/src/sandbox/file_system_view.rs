@@ -208,7 +208,7 @@ fn staged_path(path: &Path) -> PathBuf {
 /// exposed. If the path is a symbolic link directly under `/`, recreates the link instead of mounting it.
 fn expose(path: &Path) -> io::Result<()> {
     let staged = staged_path(path);
-    let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else {
+    let (Ok(entry), Some(staged_parent)) = (path.symlink_metadata(), staged.parent()) else {
         return Ok(());
     };
     let is_already_exposed = staged.symlink_metadata().is_ok();
@@ -216,17 +216,20 @@ fn expose(path: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    fs::create_dir_all(parent)?;
-    if metadata.is_symlink() && path.parent() == Some(Path::new("/")) {
+    fs::create_dir_all(staged_parent)?;
+    let is_top_level_link = entry.is_symlink() && path.parent() == Some(Path::new("/"));
+    if is_top_level_link {
         return symlink(fs::read_link(path)?, staged);
     }
 
     // Create a mount point of the same kind as the source. A dangling link has nothing to mount.
-    match path.metadata() {
-        Ok(metadata) if metadata.is_dir() => fs::create_dir(&staged)?,
-        Ok(_) => drop(File::create(&staged)?),
-        Err(_) => return Ok(()),
+    let Ok(source) = path.metadata() else { return Ok(()) };
+    if source.is_dir() {
+        fs::create_dir(&staged)?;
+    } else {
+        File::create(&staged)?;
     }
+
     mount(Some(path), &staged, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
         .map_err(|error| with_context(&path_string(path), &error))
 }

@@ -150,17 +150,19 @@ fn confine() -> io::Result<()> {
     seccomp_filters::install_filters()
 }
 
+/// Returns the number of tasks on the machine, or 0 if it cannot be parsed.
+fn count_existing_tasks() -> io::Result<u64> {
+    let load = fs::read_to_string("/proc/loadavg")?;
+    // The file reads like `0.10 0.20 0.30 2/345 6789`, where 345 tasks exist.
+    let field = load.split(['/', ' ']).nth(4);
+    Ok(field.and_then(|tasks| tasks.parse().ok()).unwrap_or(0))
+}
+
 /// Limits the memory, tasks and core dumps of this process and its descendants.
 fn set_resource_limits() -> io::Result<()> {
     // Raise the task limit by the number of existing tasks, because kernels before 5.14 count all of the user's tasks
     // on the machine towards the limit.
-    let load = fs::read_to_string("/proc/loadavg")?;
-    // The file reads like `0.10 0.20 0.30 2/345 6789`, where 345 tasks exist.
-    let existing_tasks = load
-        .split(['/', ' '])
-        .nth(4)
-        .and_then(|tasks| tasks.parse().ok())
-        .unwrap_or(0);
+    let existing_tasks = count_existing_tasks()?;
 
     let limits = [
         (Resource::Data, MAX_DATA_BYTES),

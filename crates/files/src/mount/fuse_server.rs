@@ -66,9 +66,20 @@ impl FuseServer {
             Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
             Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
 
+            Operation::Lookup => lookup(files, request, reply_buffer)?,
+            Operation::MkNod | Operation::MkDir | Operation::SymLink => {
+                let created = create(files, request)?;
+                reply_with_entry(files, created, reply_buffer)?;
+            }
+            Operation::Link => link(files, request, reply_buffer)?,
+            Operation::Unlink => files.remove(id, request.read_name(), EntryKind::File)?,
+            Operation::RmDir => files.remove(id, request.read_name(), EntryKind::Directory)?,
+            Operation::Rename | Operation::Rename2 => rename(files, request)?,
+
             Operation::Open => reply_buffer.push_u64s(&[NO_HANDLE, FOPEN_KEEP_CACHE]),
             Operation::Create => {
-                handle_namespace_op(files, request, reply_buffer)?;
+                let created = create(files, request)?;
+                reply_with_entry(files, created, reply_buffer)?;
                 reply_buffer.push_u64s(&[NO_HANDLE, FOPEN_KEEP_CACHE]);
             }
             Operation::Flush => files.close(id),
@@ -87,7 +98,6 @@ impl FuseServer {
             Operation::Release | Operation::Destroy => {}
             // After `ENOSYS`, the kernel stops sending this request and uses its fallback.
             Operation::Interrupt | Operation::Unknown => return Err(Errno::ENOSYS),
-            _ => handle_namespace_op(files, request, reply_buffer)?,
         }
         Ok(())
     }
@@ -165,37 +175,30 @@ fn stat_file_system(files: &SimFileSystem, reply_buffer: &mut FuseReply) {
     reply_buffer.push_u32s(&[0; 7]);
 }
 
-/// Handles requests that look up or modify directory entries.
-fn handle_namespace_op(
-    files: &mut SimFileSystem,
-    request: &mut FuseRequest,
-    reply_buffer: &mut FuseReply,
-) -> Result<(), Errno> {
+fn lookup(files: &mut SimFileSystem, request: &mut FuseRequest, reply_buffer: &mut FuseReply) -> Result<(), Errno> {
     let dir = request.id;
-    let found = match request.operation {
-        Operation::Lookup => match files.lookup(dir, request.read_name()) {
-            // Return a negative entry so that the kernel caches the miss.
-            Err(Errno::ENOENT) => {
-                reply_buffer.push_entry(None);
-                return Ok(());
-            }
-            found => found?,
-        },
-        Operation::Create | Operation::MkNod | Operation::MkDir | Operation::SymLink => create(files, request)?,
-        Operation::Link => {
-            let id = request.read_u64();
-            files.link(id, dir, request.read_name())?;
-            id
+    match files.lookup(dir, request.read_name()) {
+        Ok(id) => reply_with_entry(files, id, reply_buffer),
+        // Return a negative entry so that the kernel caches the miss.
+        Err(Errno::ENOENT) => {
+            reply_buffer.push_entry(None);
+            Ok(())
         }
-        Operation::Unlink => return files.remove(dir, request.read_name(), EntryKind::File),
-        Operation::RmDir => return files.remove(dir, request.read_name(), EntryKind::Directory),
-        // Only the two kinds of rename remain.
-        _ => return rename(files, request),
-    };
+        Err(error) => Err(error),
+    }
+}
 
-    // The kernel refers to the inode in this reply until it sends `Forget`.
-    files.retain_inode(found);
-    reply_buffer.push_entry(Some(&files.stat(found)?));
+fn link(files: &mut SimFileSystem, request: &mut FuseRequest, reply_buffer: &mut FuseReply) -> Result<(), Errno> {
+    let dir = request.id;
+    let id = request.read_u64();
+    files.link(id, dir, request.read_name())?;
+    reply_with_entry(files, id, reply_buffer)
+}
+
+/// Replies with the entry of an inode. The kernel then refers to that inode until it sends `Forget`.
+fn reply_with_entry(files: &mut SimFileSystem, id: InodeId, reply_buffer: &mut FuseReply) -> Result<(), Errno> {
+    files.retain_inode(id);
+    reply_buffer.push_entry(Some(&files.stat(id)?));
     Ok(())
 }
 

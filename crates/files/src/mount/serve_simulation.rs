@@ -131,23 +131,28 @@ impl<'a> SimulationServer<'a> {
 
         let is_from_other_thread = simulation_thread.is_some_and(|thread| thread != request.thread);
         if is_from_other_thread {
-            match thread_name(request.thread) {
-                Some(name) if name != THREAD_NAME => {
-                    // Another thread of this process uses the disk. Only the first such thread is reported.
-                    let _ = self.shared.other_thread.set(name);
-                }
-                // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
-                _ if request.operation == Operation::Flush => {
-                    self.reply_buffer.reset();
-                    self.send_reply(request.unique, Ok(()));
-                    return;
-                }
-                // The request comes from the kernel or another process.
-                _ => {}
-            }
+            self.handle_from_other_thread(&request, bytes);
+        } else {
+            self.handle(bytes);
         }
+    }
 
-        self.handle(bytes);
+    /// Handles a synchronous `request`, parsed from `bytes`, that does not come from the simulation's thread.
+    fn handle_from_other_thread(&mut self, request: &FuseRequest, bytes: &[u8]) {
+        match thread_name(request.thread) {
+            Some(name) if name != THREAD_NAME => {
+                // Another thread of this process uses the disk. Only the first such thread is reported.
+                let _ = self.shared.other_thread.set(name);
+                self.handle(bytes);
+            }
+            // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
+            _ if request.operation == Operation::Flush => {
+                self.reply_buffer.reset();
+                self.send_reply(request.unique, Ok(()));
+            }
+            // The request comes from the kernel or another process.
+            _ => self.handle(bytes),
+        }
     }
 
     fn send_reply(&mut self, unique: u64, result: Result<(), Errno>) {

@@ -148,14 +148,10 @@ impl RequestTracker {
 
             // To the workload, some errors complete the operation, such as the read of a missing key.
             exchange.outcome = self.workload.parse_error(invocation, code, &body)?;
-            return match exchange.outcome {
-                Some(response) => Ok(AttemptOutcome::Completed(response)),
-                None if RETRYABLE_ERROR_CODES.contains(&code) => {
-                    Ok(AttemptOutcome::Retry(body["leader"].as_str().map(str::to_owned)))
-                }
-                None if DEFINITE_ERROR_CODES.contains(&code) => Ok(AttemptOutcome::Failed),
-                None => Ok(AttemptOutcome::Indeterminate),
-            };
+            return Ok(match exchange.outcome {
+                Some(response) => AttemptOutcome::Completed(response),
+                None => classify_error(code, &body),
+            });
         }
 
         let request_type = exchange.request_type();
@@ -181,6 +177,18 @@ fn request_envelope(cluster: &ClusterState, attempt: &OperationAttempt, msg_id: 
 
     let client = format!("c{}", attempt.client_id);
     Envelope::new(client, cluster.router.node_name(attempt.node), &body)
+}
+
+/// Returns the outcome of an attempt whose error response, `body`, does not complete the operation.
+fn classify_error(code: u64, body: &Value) -> AttemptOutcome {
+    if RETRYABLE_ERROR_CODES.contains(&code) {
+        let leader_hint = body["leader"].as_str().map(str::to_owned);
+        AttemptOutcome::Retry(leader_hint)
+    } else if DEFINITE_ERROR_CODES.contains(&code) {
+        AttemptOutcome::Failed
+    } else {
+        AttemptOutcome::Indeterminate
+    }
 }
 
 /// Sends the request of an attempt, and returns the channel on which its response arrives.

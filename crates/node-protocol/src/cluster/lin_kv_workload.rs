@@ -49,24 +49,32 @@ impl NodeWorkload for LinKvWorkload {
         response: &Value,
     ) -> Result<Option<Response>, ResponseError> {
         match (invocation.op, code) {
+            (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+
             // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
-            (Op::Get { .. } | Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
-            (Op::Cas { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
-            // The `found` field is an extension to Maelstrom's error message. If a node includes this field, the
-            // history can be checked more strictly.
-            (Op::Cas { expected, .. }, PRECONDITION_FAILED) if response.get("found").is_some() => {
-                let found = response_field(response, "found")?;
-                if found == expected {
-                    Err(ResponseError::ContradictoryMismatch)
-                } else {
-                    Ok(Some(Response::Mismatch { found }))
-                }
-            }
-            (Op::Cas { .. }, PRECONDITION_FAILED) | (Op::Cas { expected: None, .. }, KEY_ALREADY_EXISTS) => {
-                Ok(Some(Response::Unmatched))
-            }
+            (Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+            (Op::Cas { expected: None, .. }, KEY_ALREADY_EXISTS) => Ok(Some(Response::Unmatched)),
+
+            (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
+            (Op::Cas { expected, .. }, PRECONDITION_FAILED) => parse_failed_comparison(expected, response).map(Some),
             _ => Ok(None),
         }
+    }
+}
+
+/// Returns the result of a cas that did not find the `expected` value.
+fn parse_failed_comparison(expected: Option<u64>, response: &Value) -> Result<Response, ResponseError> {
+    // The `found` field is an extension to Maelstrom's error message. If a node includes this field, the
+    // history can be checked more strictly.
+    if response.get("found").is_none() {
+        return Ok(Response::Unmatched);
+    }
+
+    let found: Option<u64> = response_field(response, "found")?;
+    if found == expected {
+        Err(ResponseError::ContradictoryMismatch)
+    } else {
+        Ok(Response::Mismatch { found })
     }
 }
 

@@ -70,7 +70,7 @@ impl BuiltinServices {
     }
 
     fn handle_linearizable(&mut self, request: StoreRequest) -> Value {
-        let (change, body) = request.evaluate(self.linearizable.get(&request.key));
+        let Evaluation { change, body } = request.evaluate(self.linearizable.get(&request.key));
         if let Some(value) = change {
             self.linearizable.insert(request.key, value);
         }
@@ -114,6 +114,27 @@ enum StoreOp {
     },
 }
 
+/// The effect of a request on one key.
+struct Evaluation {
+    /// The value to store, if any.
+    change: Option<Value>,
+    /// The body of the response.
+    body: Value,
+}
+
+impl Evaluation {
+    fn unchanged(body: Value) -> Evaluation {
+        Evaluation { change: None, body }
+    }
+
+    fn storing(value: &Value, body: Value) -> Evaluation {
+        Evaluation {
+            change: Some(value.clone()),
+            body,
+        }
+    }
+}
+
 impl StoreRequest {
     fn parse(kind: &str, body: &Value) -> Option<StoreRequest> {
         let field = |name: &str| body[name].clone();
@@ -133,14 +154,14 @@ impl StoreRequest {
         })
     }
 
-    /// Evaluates the request against the key's current value. Returns the new value, if it changes, and the response.
-    fn evaluate(&self, current: Option<&Value>) -> (Option<Value>, Value) {
-        let missing = || (None, error_body(KEY_DOES_NOT_EXIST, "key does not exist".to_owned()));
+    /// Evaluates the request against the key's current value.
+    fn evaluate(&self, current: Option<&Value>) -> Evaluation {
+        let missing = || Evaluation::unchanged(error_body(KEY_DOES_NOT_EXIST, "key does not exist".to_owned()));
 
         match &self.op {
-            StoreOp::Write(value) => (Some(value.clone()), json!({ "type": "write_ok" })),
+            StoreOp::Write(value) => Evaluation::storing(value, json!({ "type": "write_ok" })),
             StoreOp::Read => match current {
-                Some(value) => (None, json!({ "type": "read_ok", "value": value })),
+                Some(value) => Evaluation::unchanged(json!({ "type": "read_ok", "value": value })),
                 None => missing(),
             },
             StoreOp::Cas {
@@ -151,9 +172,9 @@ impl StoreRequest {
                 None if !create_if_missing => missing(),
                 Some(value) if value != from => {
                     let text = format!("current value {value} is not {from}");
-                    (None, error_body(PRECONDITION_FAILED, text))
+                    Evaluation::unchanged(error_body(PRECONDITION_FAILED, text))
                 }
-                _ => (Some(to.clone()), json!({ "type": "cas_ok" })),
+                _ => Evaluation::storing(to, json!({ "type": "cas_ok" })),
             },
         }
     }
@@ -173,43 +194,52 @@ struct SequentialStore {
 impl SequentialStore {
     /// Serves a request. States are numbered by their updates, and the random `sample` selects how stale a read is.
     fn handle(&mut self, client: &str, request: StoreRequest, sample: u64) -> Value {
-        let seen = self.seen.entry(client.to_owned()).or_default();
-        let versions = self.versions.entry(request.key.clone()).or_default();
-        let value_at = |state: u64| {
-            versions
-                .iter()
-                .rev()
-                .find(|(since, _)| *since <= state)
-                .map(|(_, value)| value)
-        };
-
         // A request that changes nothing may be served from a random recent state.
-        let window_start = self.latest.saturating_sub(SEQ_KV_WINDOW - 1);
-        let oldest_allowed = window_start.max(*seen);
-        let allowed_count = self.latest - oldest_allowed + 1;
-        let chosen = oldest_allowed + rng::scale_below(sample, allowed_count);
-
-        let (change, body) = request.evaluate(value_at(chosen));
-        let changes_nothing = change.is_none() || change.as_ref() == value_at(chosen);
+        let recent_state = self.choose_recent_state(client, sample);
+        let recent_value = self.value_at(&request.key, recent_state);
+        let on_recent = request.evaluate(recent_value);
+        let changes_nothing = on_recent.change.is_none() || on_recent.change.as_ref() == recent_value;
         if changes_nothing {
-            *seen = chosen;
-            return body;
+            self.seen.insert(client.to_owned(), recent_state);
+            return on_recent.body;
         }
 
         // An update is evaluated again, against the latest state.
-        let (change, body) = request.evaluate(value_at(self.latest));
-        if let Some(value) = change {
-            self.latest += 1;
-            versions.push((self.latest, value));
-            // Of the versions older than the window, keep only the newest.
-            let expired_count = versions
-                .iter()
-                .filter(|(since, _)| since + SEQ_KV_WINDOW <= self.latest)
-                .count();
-            versions.drain(..expired_count.saturating_sub(1));
+        let on_latest = request.evaluate(self.value_at(&request.key, self.latest));
+        if let Some(value) = on_latest.change {
+            self.add_version(request.key, value);
         }
-        *seen = self.latest;
-        body
+        self.seen.insert(client.to_owned(), self.latest);
+        on_latest.body
+    }
+
+    /// Maps a random `sample` to a state within the window that is not older than the last one that `client` has seen.
+    fn choose_recent_state(&self, client: &str, sample: u64) -> u64 {
+        let last_seen = self.seen.get(client).copied().unwrap_or(0);
+        let window_start = self.latest.saturating_sub(SEQ_KV_WINDOW - 1);
+        let oldest_allowed = window_start.max(last_seen);
+        let allowed_count = self.latest - oldest_allowed + 1;
+        oldest_allowed + rng::scale_below(sample, allowed_count)
+    }
+
+    fn value_at(&self, key: &str, state: u64) -> Option<&Value> {
+        let versions = self.versions.get(key)?;
+        let (_, value) = versions.iter().rfind(|(since, _)| *since <= state)?;
+        Some(value)
+    }
+
+    /// Creates the next state, in which `key` has `value`.
+    fn add_version(&mut self, key: String, value: Value) {
+        self.latest += 1;
+        let versions = self.versions.entry(key).or_default();
+        versions.push((self.latest, value));
+
+        // Of the versions older than the window, keep only the newest.
+        let expired_count = versions
+            .iter()
+            .filter(|(since, _)| since + SEQ_KV_WINDOW <= self.latest)
+            .count();
+        versions.drain(..expired_count.saturating_sub(1));
     }
 }
 
@@ -249,7 +279,7 @@ impl LwwReplica {
     }
 
     fn handle(&mut self, request: StoreRequest) -> Value {
-        let (change, body) = request.evaluate(self.values.get(&request.key).map(|stored| &stored.value));
+        let Evaluation { change, body } = request.evaluate(self.values.get(&request.key).map(|stored| &stored.value));
         if let Some(value) = change {
             let timestamp = self.clock;
             self.values.insert(request.key, TimestampedValue { timestamp, value });
@@ -282,8 +312,12 @@ mod tests {
             let services = &mut BuiltinServices::default();
             let code = |response: Value| response["code"].as_u64();
             let mut send = |body| call(services, "n1", service, body);
-            let cas_from = |from: Value| json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": false });
-            let creating_cas_from = |from: Value| json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": true });
+            let cas = |from: Value, creates: bool| {
+                // Every cas in this test writes the same value.
+                json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": creates })
+            };
+            let cas_from = |from| cas(from, false);
+            let creating_cas_from = |from| cas(from, true);
 
             assert_eq!(
                 code(send(json!({ "type": "read", "key": "k" }))),
@@ -348,16 +382,19 @@ mod tests {
                 .any(|(seen, written)| *seen < written),
             "other nodes may lag"
         );
+    }
 
-        assert!(
-            !observed_values("lww-kv").iter().any(|values| values.is_sorted()),
-            "last-write-wins reads are not monotonic"
-        );
+    #[test]
+    fn last_write_wins_reads_are_not_monotonic() {
+        for values in observed_values("lww-kv") {
+            assert!(!values.is_sorted());
+        }
+    }
 
-        assert!(
-            observed_values("lin-kv")
-                .iter()
-                .all(|values| values.iter().copied().eq(1..=200))
-        );
+    #[test]
+    fn linearizable_reads_return_the_latest_write() {
+        for values in observed_values("lin-kv") {
+            assert_eq!(values, (1..=200).collect::<Vec<_>>());
+        }
     }
 }

@@ -88,19 +88,42 @@ const INIT_EVENT: &str = concat!(
 /// The lowest value that replaces one too large for a Maelstrom node. It exceeds all scripted values.
 const FIRST_REDUCED_VALUE: u64 = 1 << 30;
 
+/// Maps a large written value into the range from [`FIRST_REDUCED_VALUE`] to twice that. Maelstrom's values are small,
+/// so a node may store them in signed 32-bit integers.
+fn with_small_value(mut op: Op) -> Op {
+    if let Op::Put { value, .. } | Op::Cas { new: value, .. } = &mut op
+        && *value >= FIRST_REDUCED_VALUE
+    {
+        *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;
+    }
+    op
+}
+
+/// Replaces the operations that Maelstrom lacks: a delete, and a cas that expects an absent key.
+fn to_maelstrom_operation(op: Op) -> Op {
+    /// Generated scripts never write this value.
+    const NEVER_WRITTEN: u64 = 0;
+
+    match op {
+        Op::Delete { key } => Op::Get { key },
+        Op::Cas {
+            key,
+            expected: None,
+            new,
+        } => Op::Cas {
+            key,
+            expected: Some(NEVER_WRITTEN),
+            new,
+        },
+        _ => op,
+    }
+}
+
 impl NodeProgram {
     /// Returns the operation that clients perform in place of `op`, so that the history records what the nodes receive.
-    pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
+    pub(crate) fn adapt_operation(&self, op: Op) -> Op {
         let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
-
-        // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
-        // Larger values are mapped into the range from `FIRST_REDUCED_VALUE` to twice that.
-        if is_maelstrom
-            && let Op::Put { value, .. } | Op::Cas { new: value, .. } = &mut op
-            && *value >= FIRST_REDUCED_VALUE
-        {
-            *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;
-        }
+        let op = if is_maelstrom { with_small_value(op) } else { op };
 
         // Only the key-value store has keys, and more than one kind of update.
         if self.service != NodeService::LinKv {
@@ -110,18 +133,7 @@ impl NodeProgram {
             };
         }
 
-        // Maelstrom has no delete, and no cas that expects an absent key. Such a cas expects a value instead that
-        // generated scripts never write.
-        let never_written = 0;
-        match op {
-            Op::Delete { key } if is_maelstrom => Op::Get { key },
-            Op::Cas { key, expected, new } if is_maelstrom => Op::Cas {
-                key,
-                expected: expected.or(Some(never_written)),
-                new,
-            },
-            _ => op,
-        }
+        if is_maelstrom { to_maelstrom_operation(op) } else { op }
     }
 
     /// Checks that the program can be started on this machine and does not exit immediately.

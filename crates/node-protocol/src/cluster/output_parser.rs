@@ -182,15 +182,8 @@ impl OutputLine {
         }
 
         if let Some(name) = self.timer {
-            return match self.after {
-                Some(after_ms) if !(0.0..=MAX_TIMER_MS).contains(&after_ms) => {
-                    Err(LineError::TimerOutOfRange { after_ms })
-                }
-                after_ms => {
-                    let after = after_ms.map(|ms| Duration::from_nanos((ms * 1e6) as u64));
-                    Ok(NodeAction::Timer { name, after })
-                }
-            };
+            let after = self.after.map(Self::timer_delay).transpose()?;
+            return Ok(NodeAction::Timer { name, after });
         }
 
         if let Some(key) = self.save {
@@ -208,6 +201,13 @@ impl OutputLine {
             // `sync` is the only kind that remains.
             None => Ok(NodeAction::Sync),
         }
+    }
+
+    fn timer_delay(after_ms: f64) -> Result<Duration, LineError> {
+        if !(0.0..=MAX_TIMER_MS).contains(&after_ms) {
+            return Err(LineError::TimerOutOfRange { after_ms });
+        }
+        Ok(Duration::from_nanos((after_ms * 1e6) as u64))
     }
 }
 

@@ -220,15 +220,18 @@ impl ReportedLog {
     /// Applies a report other than the first of its process. A new snapshot that ends at an entry of this log is a
     /// compaction, and any other has been installed.
     fn update(&mut self, report: &RaftReport, context: &ReportContext) -> Result<LogChanges, ReportError> {
-        let mut events = Vec::new();
-        let mut purge = None;
-
         let snapshot = report.snapshot(self.snapshot)?;
+        let mut changes = LogChanges::default();
         if snapshot != self.snapshot {
             let is_compaction = self.replace_snapshot(snapshot);
-            match self.position(snapshot.index, context) {
-                Some(upto) if is_compaction => purge = Some(EventKind::Purge { upto }),
-                upto => events.push(EventKind::SnapshotInstalled { upto, payload: 0 }),
+            let snapshot_end = self.position(snapshot.index, context);
+            if is_compaction && let Some(upto) = snapshot_end {
+                changes.purge = Some(EventKind::Purge { upto });
+            } else {
+                changes.events.push(EventKind::SnapshotInstalled {
+                    upto: snapshot_end,
+                    payload: 0,
+                });
             }
         }
 
@@ -237,18 +240,15 @@ impl ReportedLog {
             let replaced_from = report.log_from.unwrap_or(snapshot.index + 1);
             let last_unchanged = self.replace_entries(replaced_from, entries)?;
             if last_unchanged < old_last {
-                // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at
-                // once.
-                events.insert(
-                    0,
-                    EventKind::Truncate {
-                        from: last_unchanged + 1,
-                    },
-                );
+                // The truncation comes first: entries that conflict with a snapshot must be gone when it is installed.
+                let truncation = EventKind::Truncate {
+                    from: last_unchanged + 1,
+                };
+                changes.events.insert(0, truncation);
             }
-            events.extend(self.appends_after(last_unchanged, context));
+            changes.events.extend(self.appends_after(last_unchanged, context));
         }
-        Ok(LogChanges { events, purge })
+        Ok(changes)
     }
 
     /// Returns an `Append` event for each entry after the index `last`.
@@ -263,6 +263,7 @@ impl ReportedLog {
 }
 
 /// The effect of one report on a log.
+#[derive(Default)]
 struct LogChanges {
     /// The changes that precede a commit.
     events: Vec<EventKind>,
@@ -333,29 +334,45 @@ impl ReportedState {
             return Err(ReportError::MissingElectionState);
         }
 
-        // A process recovers its log before it takes a role. Afterwards, the role changes before the log.
-        let election = self.update_election_state(&mut report, context)?;
-        let (mut events, purge) = if is_first {
-            let recovery = log.recover(&report, context)?;
-            ([recovery, election].concat(), None)
-        } else {
-            let changes = log.update(&report, context)?;
-            ([election, changes.events].concat(), changes.purge)
-        };
+        let election_events = self.update_election_state(&mut report, context)?;
 
+        // A process recovers its log before it takes a role.
+        if is_first {
+            let mut events = log.recover(&report, context)?;
+            events.extend(election_events);
+            self.update_replication(report, log, context, &mut events)?;
+            return Ok(events);
+        }
+
+        // Afterwards, the role changes before the log.
+        let log_changes = log.update(&report, context)?;
+        let mut events = election_events;
+        events.extend(log_changes.events);
+        self.update_replication(report, log, context, &mut events)?;
+        if let Some(purge) = log_changes.purge {
+            events.push(purge);
+        }
+        Ok(events)
+    }
+
+    /// Takes the followers' indices and the commit index from a report, and adds the events for their changes.
+    fn update_replication(
+        &mut self,
+        report: RaftReport,
+        log: &ReportedLog,
+        context: &ReportContext,
+        events: &mut Vec<EventKind>,
+    ) -> Result<(), ReportError> {
         let old_commit = self.commit_index;
         self.update_commit_index(&report, log)?;
-        self.update_progress(report, context, &mut events)?;
+        self.update_progress(report, context, events)?;
 
         if self.commit_index != old_commit
             && let Some(upto) = log.position(self.commit_index, context)
         {
             events.push(EventKind::Commit { upto });
         }
-        if let Some(purge) = purge {
-            events.push(purge);
-        }
-        Ok(events)
+        Ok(())
     }
 
     fn update_commit_index(&mut self, report: &RaftReport, log: &ReportedLog) -> Result<(), ReportError> {
@@ -392,20 +409,7 @@ impl ReportedState {
         let old_role = self.role.clone();
         let old_term = self.term;
 
-        // A field that the report omits is unchanged. A `voted_for` that is null or empty clears the vote.
-        self.term = report.term.unwrap_or(self.term);
-        if let Some(role) = report.role.take() {
-            self.role = Some(role);
-        }
-        if let Some(timer) = report.election_timer.take() {
-            self.election_timer = Some(timer);
-        }
-        if let Some(candidate) = report.voted_for.take() {
-            self.voted_for = match candidate {
-                Some(name) if !name.is_empty() => Some(context.resolve("voted_for", name)?),
-                _ => None,
-            };
-        }
+        self.take_election_fields(report, context)?;
 
         let mut events = Vec::new();
         let vote = self.vote_event(context.node);
@@ -423,6 +427,24 @@ impl ReportedState {
             self.progress.clear();
         }
         Ok(events)
+    }
+
+    /// Copies the fields that a report includes. A `voted_for` that is null or empty clears the vote.
+    fn take_election_fields(&mut self, report: &mut RaftReport, context: &ReportContext) -> Result<(), ReportError> {
+        self.term = report.term.unwrap_or(self.term);
+        if let Some(role) = report.role.take() {
+            self.role = Some(role);
+        }
+        if let Some(timer) = report.election_timer.take() {
+            self.election_timer = Some(timer);
+        }
+        if let Some(candidate) = report.voted_for.take() {
+            self.voted_for = match candidate {
+                Some(name) if !name.is_empty() => Some(context.resolve("voted_for", name)?),
+                _ => None,
+            };
+        }
+        Ok(())
     }
 
     /// Takes the indices of the followers from a report. A leader adds an event for each follower whose indices are new.

@@ -18,21 +18,27 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
         *has_succeeded.entry(format!("`{kind}`")).or_default() |= is_success;
     }
 
-    // The only cas that succeeded may have created a key. If a cas that replaces a value went unanswered, those
-    // requests count as a kind of their own.
-    let replacing = || {
-        exchanges
-            .values()
-            .filter(|cas| cas.request_type() == "cas" && !cas.request["from"].is_null())
-    };
-    let has_any_cas_succeeded = has_succeeded.get("`cas`") == Some(&true);
-    if has_any_cas_succeeded && replacing().any(|cas| cas.outcome.is_none()) {
-        let has_swapped = replacing().any(|cas| cas.outcome == Some(Response::Swapped));
-        has_succeeded.insert("value-replacing `cas`".to_owned(), has_swapped);
+    let mut messages = Vec::new();
+    for (kind, is_success) in &has_succeeded {
+        if !is_success {
+            messages.push(format!("no {kind} request succeeded"));
+        }
     }
 
-    let unsuccessful = has_succeeded.into_iter().filter(|(_, has_succeeded)| !has_succeeded);
-    unsuccessful
-        .map(|(kind, _)| format!("no {kind} request succeeded"))
-        .collect()
+    // Every cas that succeeded may merely have created a key.
+    let has_any_cas_succeeded = has_succeeded.get("`cas`") == Some(&true);
+    if has_any_cas_succeeded && is_replacing_cas_untested(exchanges) {
+        messages.push("no value-replacing `cas` request succeeded".to_owned());
+    }
+    messages
+}
+
+/// Returns `true` if, of the cas requests that expect a value, one did not complete and none has swapped.
+fn is_replacing_cas_untested(exchanges: &BTreeMap<u32, RequestExchange>) -> bool {
+    let outcomes: Vec<Option<Response>> = exchanges
+        .values()
+        .filter(|cas| cas.request_type() == "cas" && !cas.request["from"].is_null())
+        .map(|cas| cas.outcome)
+        .collect();
+    outcomes.contains(&None) && !outcomes.contains(&Some(Response::Swapped))
 }

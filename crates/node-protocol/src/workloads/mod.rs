@@ -177,6 +177,46 @@ fn service_violation(message: String, calls: &[&RecordedCall]) -> Violation {
 /// The eventual-consistency check of a model, given a history and its final reads.
 type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> Vec<ViolationEvidence>;
 
+/// When an operation took place, relative to the final reads.
+enum Phase {
+    /// It ended before they started.
+    Settled,
+    /// It was in flight during them, so they need not show its effect.
+    InFlight,
+    /// It started after them, as part of the liveness check.
+    Liveness,
+}
+
+/// The time from the start of the first final read to the end of the last.
+struct FinalReadPeriod {
+    start: ScenarioTime,
+    end: ScenarioTime,
+}
+
+impl FinalReadPeriod {
+    fn new(calls: &[RecordedCall], context: &CheckContext) -> FinalReadPeriod {
+        let reads: Vec<&Operation> = calls
+            .iter()
+            .map(|call| call.operation)
+            .filter(|operation| context.final_reads.contains_key(&operation.id))
+            .collect();
+        FinalReadPeriod {
+            start: reads.iter().map(|read| read.start).min().unwrap_or(ScenarioTime::NEVER),
+            end: reads.iter().map(|read| read.end).max().unwrap_or(ScenarioTime::NEVER),
+        }
+    }
+
+    fn phase_of(&self, operation: &Operation) -> Phase {
+        if operation.start >= self.end {
+            Phase::Liveness
+        } else if operation.end > self.start {
+            Phase::InFlight
+        } else {
+            Phase::Settled
+        }
+    }
+}
+
 /// Checks `calls` for eventual consistency. `parse_call` returns the typed request and response of a call, or `None` to
 /// omit the call.
 fn check_eventual_consistency<Op, Ret>(
@@ -185,37 +225,34 @@ fn check_eventual_consistency<Op, Ret>(
     parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
-    // Find the period of the final reads.
-    let reads: Vec<&Operation> = calls
-        .iter()
-        .map(|call| call.operation)
-        .filter(|operation| context.final_reads.contains_key(&operation.id))
-        .collect();
-    let reads_start = reads.iter().map(|read| read.start).min().unwrap_or(ScenarioTime::NEVER);
-    let reads_end = reads.iter().map(|read| read.end).max().unwrap_or(ScenarioTime::NEVER);
+    let final_read_period = FinalReadPeriod::new(calls, context);
 
     // The checker refers to calls by their index in `history`. `operations` has the same indices.
     let mut operations = Vec::new();
     let mut history = Vec::new();
-    let mut final_reads = Vec::new();
     for call in calls {
-        let Some((op, mut response)) = parse_call(call) else {
+        let Some((op, response)) = parse_call(call) else {
             continue;
         };
 
-        if let Some(node) = context.final_reads.get(&call.operation.id) {
-            let index = history.len();
-            final_reads.push((index, node.clone()));
-        } else if call.operation.start >= reads_end {
-            // Omit the requests of the liveness check, which follow the final reads.
-            continue;
-        } else if call.operation.end > reads_start {
-            // A final read need not show an update that was still in flight, so treat that as unanswered.
-            response = None;
-        }
-
+        let is_final_read = context.final_reads.contains_key(&call.operation.id);
+        let checked_response = match final_read_period.phase_of(call.operation) {
+            _ if is_final_read => response,
+            Phase::Settled => response,
+            // A final read need not show this update, so treat it as unanswered.
+            Phase::InFlight => None,
+            // The requests of the liveness check follow the final reads.
+            Phase::Liveness => continue,
+        };
         operations.push(call.operation);
-        history.push(Invocation::from_operation(call.operation, op, response));
+        history.push(Invocation::from_operation(call.operation, op, checked_response));
+    }
+
+    let mut final_reads = Vec::new();
+    for (index, operation) in operations.iter().enumerate() {
+        if let Some(node) = context.final_reads.get(&operation.id) {
+            final_reads.push((index, node.clone()));
+        }
     }
 
     let evidence = check(&history, &final_reads);

@@ -381,8 +381,7 @@ fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str)
 }
 
 #[test]
-fn each_service_is_checked_against_its_own_model() {
-    // Each assertion takes a correct program, and then a faulty one that the model must reject.
+fn echo_model_rejects_a_fixed_response() {
     let echo = |response: &str| {
         format!("node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo={response}))\nnode.run()")
     };
@@ -391,7 +390,10 @@ fn each_service_is_checked_against_its_own_model() {
         &echo("message['body']['echo']"),
         &echo("'Please echo 7'"),
     );
+}
 
+#[test]
+fn unique_ids_model_rejects_a_counter_without_the_node_name() {
     let ids = |id: &str| {
         format!(
             "count = itertools.count()\n\
@@ -403,7 +405,10 @@ fn each_service_is_checked_against_its_own_model() {
         &ids("f'{node.id}-{next(count)}'"),
         &ids("next(count)"),
     );
+}
 
+#[test]
+fn convergent_models_reject_nodes_that_do_not_gossip() {
     let without_gossip = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
     for (service, handlers) in [
         (NodeService::Broadcast, BROADCAST),
@@ -416,7 +421,10 @@ fn each_service_is_checked_against_its_own_model() {
             &format!("{without_gossip}{handlers}"),
         );
     }
+}
 
+#[test]
+fn pn_counter_model_rejects_a_grow_only_counter() {
     let grow_only_counter = format!("{GOSSIP}{COUNTER}");
     assert_model_distinguishes(NodeService::PnCounter, &pn_counter(), &grow_only_counter);
 }

@@ -167,10 +167,9 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
         let CieOrFde::Fde(entry) = entry else { continue };
         let function = entry.parse(EhFrame::cie_from_offset).ok()?;
         let start = function.initial_address();
-        // Find the segment that contains the address. For a later one, the difference wraps and is too large.
         let segment = segments
             .iter()
-            .find(|segment| start.wrapping_sub(segment.p_vaddr) < segment.p_filesz);
+            .find(|segment| start >= segment.p_vaddr && start - segment.p_vaddr < segment.p_filesz);
         if let Some(segment) = segment {
             let offset = (segment.p_offset + (start - segment.p_vaddr)) as usize;
             functions.push(offset..offset + function.len() as usize);

@@ -84,22 +84,29 @@ impl FileTimes {
             stat[GROUP] = owner.group.effective.into();
         }
 
-        // A time takes two words: seconds and nanoseconds.
-        let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
-
         // Replace a time that can differ between runs. Any new file changes the time of a directory of the machine, and
         // Python then lists the directory again at the next import.
         let is_machine_directory = mode & S_IFMT == S_IFDIR && !is_writable;
-        let is_stamped_by_real_clock = modified >= self.real_start;
-        if is_machine_directory || is_stamped_by_real_clock {
+        let modified = if is_machine_directory || self.is_stamped_by_real_clock(stat) {
             let since_epoch = self.last_write(stat).unwrap_or(self.initial);
-            modified = [since_epoch.as_secs(), since_epoch.subsec_nanos().into()];
-        }
-        for time in [ACCESSED, MODIFIED, CHANGED] {
-            stat[time..time + 2].copy_from_slice(&modified);
+            [since_epoch.as_secs(), since_epoch.subsec_nanos().into()]
+        } else {
+            Self::modification_time(stat)
+        };
+        for field in [ACCESSED, MODIFIED, CHANGED] {
+            stat[field..field + modified.len()].copy_from_slice(&modified);
         }
 
         stat[DEVICE] = self.stable_device_number(stat[DEVICE]);
+    }
+
+    /// Returns the seconds and nanoseconds of a file's modification time.
+    fn modification_time(stat: &Stat) -> [u64; 2] {
+        [stat[MODIFIED], stat[MODIFIED + 1]]
+    }
+
+    fn is_stamped_by_real_clock(&self, stat: &Stat) -> bool {
+        Self::modification_time(stat) >= self.real_start
     }
 
     /// Returns the time at which a program last wrote a file in the sandbox's memory.

@@ -98,7 +98,7 @@ fn describe_stat(real: &str) -> Option<String> {
 
     let address_space = (ADDRESS_SPACE_PAGES * PAGE_KIB * 1024).to_string();
     let resident = RESIDENT_PAGES.to_string();
-    let stabilize = |(number, value)| match number {
+    let stable_value = |(number, value)| match number {
         STATE => &state(value)[..1],
         ADDRESS_SPACE_BYTES => &address_space,
         RESIDENT => &resident,
@@ -109,9 +109,10 @@ fn describe_stat(real: &str) -> Option<String> {
     };
 
     // The file starts with `pid (name) `, and the state is the first field after that.
-    let (name, fields) = real.rsplit_once(") ")?;
-    let fields: Vec<&str> = (STATE..).zip(fields.split_ascii_whitespace()).map(stabilize).collect();
-    Some(format!("{name}) {}\n", fields.join(" ")))
+    let (pid_and_name, real_fields) = real.rsplit_once(") ")?;
+    let numbered_fields = (STATE..).zip(real_fields.split_ascii_whitespace());
+    let stable_fields: Vec<&str> = numbered_fields.map(stable_value).collect();
+    Some(format!("{pid_and_name}) {}\n", stable_fields.join(" ")))
 }
 
 fn describe_status(real: &str) -> Option<String> {

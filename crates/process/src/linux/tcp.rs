@@ -142,20 +142,7 @@ impl TcpSocket {
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
     pub(super) fn connect(self: &Rc<Self>, host: &Host, peer: SocketAddr) -> Result<(), Errno> {
-        let mut state = self.state.borrow_mut();
-        let socket = match &mut *state {
-            State::New(socket) => std::mem::take(socket),
-            State::Failed(error) => {
-                let error = error.unwrap_or(Errno::ECONNABORTED);
-                drop(state);
-                // Once the program has seen the failure, it can try again.
-                self.set_state(State::default());
-                return Err(error);
-            }
-            State::Connecting(_) => return Err(Errno::EALREADY),
-            State::Connected(_) | State::Listening(..) => return Err(Errno::EISCONN),
-        };
-        drop(state);
+        let socket = self.take_unconnected_socket()?;
 
         let this = Rc::downgrade(self);
         let bound_address = socket.local_addr();
@@ -174,6 +161,23 @@ impl TcpSocket {
             bound_address,
         }));
         Err(Errno::EINPROGRESS)
+    }
+
+    /// Takes the socket for a new connection attempt. In any other state, returns the error of connect(2).
+    fn take_unconnected_socket(&self) -> Result<net::TcpSocket, Errno> {
+        let mut state = self.state.borrow_mut();
+        match &mut *state {
+            State::New(socket) => Ok(std::mem::take(socket)),
+            State::Failed(error) => {
+                let error = error.unwrap_or(Errno::ECONNABORTED);
+                drop(state);
+                // Once the program has seen the failure, it can try again.
+                self.set_state(State::default());
+                Err(error)
+            }
+            State::Connecting(_) => Err(Errno::EALREADY),
+            State::Connected(_) | State::Listening(..) => Err(Errno::EISCONN),
+        }
     }
 
     /// Calls `f` with the stream of a connected socket.

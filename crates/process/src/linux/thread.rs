@@ -290,11 +290,7 @@ impl Thread {
             return Ok(());
         }
 
-        let signals = self.tracee.signals()?;
-        let blocked = self.tracee.read_optional(wait.mask_address)?.unwrap_or(signals.blocked);
-        let without_effect = signals.ignored | (IGNORED_BY_DEFAULT & !signals.caught);
-        let interrupting = signals.pending & !blocked & !without_effect;
-        if interrupting == 0 {
+        if !self.has_interrupting_signal(wait)? {
             return Ok(());
         }
 
@@ -313,6 +309,15 @@ impl Thread {
         } else {
             Errno::EINTR.into()
         })
+    }
+
+    /// Returns `true` if a signal is pending that is neither ignored nor blocked during `wait`.
+    fn has_interrupting_signal(&self, wait: Wait) -> Result<bool, SyscallError> {
+        let signals = self.tracee.signals()?;
+        let blocked = self.tracee.read_optional(wait.mask_address)?.unwrap_or(signals.blocked);
+        let without_effect = signals.ignored | (IGNORED_BY_DEFAULT & !signals.caught);
+        let interrupting = signals.pending & !blocked & !without_effect;
+        Ok(interrupting != 0)
     }
 }
 

@@ -89,7 +89,7 @@ pub(super) struct UnixSocket<F> {
     inbox: Rc<Inbox<F>>,
     peer: RefCell<Option<Rc<Inbox<F>>>>,
     /// The number of connections that may wait to be accepted, if the socket listens.
-    capacity: Cell<Option<usize>>,
+    backlog_capacity: Cell<Option<usize>>,
     backlog: RefCell<VecDeque<UnixSocket<F>>>,
 }
 
@@ -99,7 +99,7 @@ impl<F: Clone> UnixSocket<F> {
             socket_type,
             inbox: Rc::new(Inbox::new(owner)),
             peer: None.into(),
-            capacity: None.into(),
+            backlog_capacity: None.into(),
             backlog: RefCell::default(),
         }
     }
@@ -140,12 +140,12 @@ impl<F: Clone> UnixSocket<F> {
             return Err(Errno::EINVAL);
         }
 
-        self.capacity.set(Some(backlog as usize + 1));
+        self.backlog_capacity.set(Some(backlog as usize + 1));
         Ok(())
     }
 
     pub(super) fn is_listening(&self) -> bool {
-        self.capacity.get().is_some()
+        self.backlog_capacity.get().is_some()
     }
 
     pub(super) fn accept(&self) -> Result<UnixSocket<F>, Errno> {
@@ -177,8 +177,7 @@ impl<F: Clone> UnixSocket<F> {
         if self.peer.borrow().is_some() {
             return Err(Errno::EISCONN);
         }
-        // Only a listening socket has a capacity.
-        let backlog_capacity = to.capacity.get().ok_or(Errno::ECONNREFUSED)?;
+        let backlog_capacity = to.backlog_capacity.get().ok_or(Errno::ECONNREFUSED)?;
         if to.backlog.borrow().len() >= backlog_capacity {
             return Err(Errno::EAGAIN);
         }
@@ -258,10 +257,27 @@ impl<F: Clone> UnixSocket<F> {
         }
     }
 
-    /// Reads from the inbox, which must not be empty. A stream joins its messages up to `max_bytes`. Any other socket
-    /// returns its first message whole.
+    /// Reads from the inbox, which must not be empty.
     fn read_messages(&self, max_bytes: usize, mode: ReadMode) -> Message<F> {
-        let is_stream = self.socket_type == SOCK_STREAM;
+        if self.socket_type == SOCK_STREAM {
+            self.read_stream(max_bytes, mode)
+        } else {
+            self.read_first_message(mode)
+        }
+    }
+
+    fn read_first_message(&self, mode: ReadMode) -> Message<F> {
+        let mut messages = self.inbox.messages.borrow_mut();
+        let first = messages[0].clone();
+        if mode == ReadMode::Consume {
+            self.inbox.unread_bytes.update(|bytes| bytes - first.bytes.len());
+            messages.pop_front();
+        }
+        first
+    }
+
+    /// Joins messages up to `max_bytes`. The read also ends after a message with files.
+    fn read_stream(&self, max_bytes: usize, mode: ReadMode) -> Message<F> {
         let mut messages = self.inbox.messages.borrow_mut();
         let mut read = Message {
             bytes: Vec::new(),
@@ -271,11 +287,7 @@ impl<F: Clone> UnixSocket<F> {
 
         let mut emptied_messages = 0;
         for message in messages.iter_mut() {
-            let length = if is_stream {
-                message.bytes.len().min(max_bytes - read.bytes.len())
-            } else {
-                message.bytes.len()
-            };
+            let length = message.bytes.len().min(max_bytes - read.bytes.len());
             read.bytes.extend(&message.bytes[..length]);
             read.files.extend(message.files.iter().cloned());
 
@@ -288,8 +300,7 @@ impl<F: Clone> UnixSocket<F> {
                 }
             }
 
-            // A read of a stream ends after a message with files.
-            if !is_stream || !read.files.is_empty() || read.bytes.len() == max_bytes {
+            if !read.files.is_empty() || read.bytes.len() == max_bytes {
                 break;
             }
         }

@@ -59,50 +59,77 @@ fn start() -> Arc<Mutex<Activity>> {
     activity
 }
 
+/// The time that a thread has used within one wait of the simulator.
+#[derive(Default)]
+struct Usage {
+    wait: u64,
+    first_cpu_ticks: u64,
+    last_cpu_ticks: u64,
+    slept: Duration,
+}
+
+impl Usage {
+    /// Adds a sample that was taken during the wait with this number. A new wait discards the earlier samples.
+    fn add(&mut self, wait: u64, sample: &ThreadSample) {
+        if wait != self.wait {
+            self.wait = wait;
+            self.first_cpu_ticks = sample.cpu_ticks;
+            self.slept = Duration::ZERO;
+        }
+
+        self.last_cpu_ticks = sample.cpu_ticks;
+        if sample.is_asleep {
+            self.slept += POLL_INTERVAL;
+        }
+    }
+
+    fn exceeded_limit(&self) -> Option<ProcessError> {
+        if self.last_cpu_ticks - self.first_cpu_ticks >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
+            Some(ProcessError::Spinning(MAX_CPU_TIME))
+        } else if self.slept >= MAX_SLEEP {
+            Some(ProcessError::Blocked(MAX_SLEEP))
+        } else {
+            None
+        }
+    }
+}
+
 /// Samples the running thread at intervals, and kills it if it exceeds a limit within one wait of the simulator.
 fn poll(watched: &Weak<Mutex<Activity>>) {
-    let mut measured_wait = 0;
-    let mut cpu_ticks_at_start = 0;
-    let mut slept = Duration::ZERO;
+    let mut usage = Usage::default();
 
     loop {
         std::thread::sleep(POLL_INTERVAL);
         let Some(shared) = watched.upgrade() else { return };
         let mut activity = lock(&shared);
         let Some(thread) = activity.running else { continue };
-        let Some((is_asleep, cpu_ticks)) = sample(thread) else {
-            continue;
-        };
+        let Some(sample) = sample_thread(thread) else { continue };
 
-        let is_new_wait = activity.waits != measured_wait;
-        if is_new_wait {
-            measured_wait = activity.waits;
-            cpu_ticks_at_start = cpu_ticks;
-            slept = Duration::ZERO;
+        usage.add(activity.waits, &sample);
+        if let Some(error) = usage.exceeded_limit() {
+            activity.error = Some(error);
+            // The thread may have stopped and been killed in the meantime.
+            let _ = kill(thread, Signal::SIGKILL);
         }
-        if is_asleep {
-            slept += POLL_INTERVAL;
-        }
-
-        if cpu_ticks - cpu_ticks_at_start >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
-            activity.error = Some(ProcessError::Spinning(MAX_CPU_TIME));
-        } else if slept >= MAX_SLEEP {
-            activity.error = Some(ProcessError::Blocked(MAX_SLEEP));
-        } else {
-            continue;
-        }
-        // The thread may have stopped and been killed in the meantime.
-        let _ = kill(thread, Signal::SIGKILL);
     }
 }
 
-/// Returns whether `thread` is in an interruptible sleep, and its CPU time in ticks. See proc_pid_stat(5).
-fn sample(thread: Pid) -> Option<(bool, u64)> {
+struct ThreadSample {
+    /// Whether the thread is in an interruptible sleep.
+    is_asleep: bool,
+    cpu_ticks: u64,
+}
+
+/// Reads the state of `thread`. See proc_pid_stat(5).
+fn sample_thread(thread: Pid) -> Option<ThreadSample> {
     let stat = std::fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
     let (_, after_name) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = after_name.split(' ').collect();
 
     let user_ticks: u64 = fields.get(11)?.parse().ok()?;
     let system_ticks: u64 = fields.get(12)?.parse().ok()?;
-    Some((fields[0] == "S", user_ticks + system_ticks))
+    Some(ThreadSample {
+        is_asleep: fields[0] == "S",
+        cpu_ticks: user_ticks + system_ticks,
+    })
 }

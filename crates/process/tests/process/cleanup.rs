@@ -5,7 +5,7 @@ use nix::libc::{SIGABRT, SIGKILL};
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 /// Waits for something that the kernel or a thread does in the background.
@@ -122,38 +122,43 @@ fn processes_die_with_the_simulator() {
     }
 
     let program = Executable::compile("limits.c", &[]);
-    for is_killed in [true, false] {
-        let mut command = rerun(
-            &["prlimit", "--core=0"],
-            "cleanup::processes_die_with_the_simulator",
-            &program.path(),
-        );
-        let mut simulator = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+    let has_overflowed = |output: &Output| String::from_utf8_lossy(&output.stderr).contains("has overflowed its stack");
 
-        let mut lines = BufReader::new(simulator.stdout.as_mut().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap() == "ready"));
-        let threads = entries(&format!("/proc/{}/task", simulator.id()));
-        let processes: Vec<PathBuf> = threads.iter().flat_map(|thread| descendants(thread)).collect();
-        assert_eq!(processes.len(), 3);
+    let killed = assert_no_process_survives(&program, |simulator| simulator.kill().unwrap());
+    assert!(!has_overflowed(&killed));
+    assert_eq!(killed.status.signal(), Some(SIGKILL));
 
-        if is_killed {
-            simulator.kill().unwrap();
-        }
-        // This closes the input of the simulator, which then overflows its stack unless it has been killed.
-        let output = simulator.wait_with_output().unwrap();
+    // At the end of its input, the simulator overflows its stack. Its handler of `SIGSEGV` must pass that on to Rust's.
+    let crashed = assert_no_process_survives(&program, |simulator| drop(simulator.stdin.take()));
+    assert!(has_overflowed(&crashed));
+    assert_eq!(crashed.status.signal(), Some(SIGABRT));
+}
 
-        // The simulator's handler of `SIGSEGV` must pass a real fault on to Rust's.
-        let has_overflowed = String::from_utf8_lossy(&output.stderr).contains("has overflowed its stack");
-        assert_eq!(has_overflowed, !is_killed);
-        let expected_signal = if is_killed { SIGKILL } else { SIGABRT };
-        assert_eq!(output.status.signal(), Some(expected_signal));
+/// Starts a simulator that runs `program`, ends it with `terminate`, and asserts that its processes end too. Returns
+/// the output of the simulator.
+fn assert_no_process_survives(program: &Executable, terminate: fn(&mut Child)) -> Output {
+    let mut command = rerun(
+        &["prlimit", "--core=0"],
+        "cleanup::processes_die_with_the_simulator",
+        &program.path(),
+    );
+    let mut simulator = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
 
-        // A zombie has no executable. Reaping it is the task of the machine's first process.
-        assert_eventually(|| processes.iter().all(|process| !process.join("exe").exists()));
-    }
+    let mut lines = BufReader::new(simulator.stdout.as_mut().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap() == "ready"));
+    let threads = entries(&format!("/proc/{}/task", simulator.id()));
+    let processes: Vec<PathBuf> = threads.iter().flat_map(|thread| descendants(thread)).collect();
+    assert_eq!(processes.len(), 3);
+
+    terminate(&mut simulator);
+    let output = simulator.wait_with_output().unwrap();
+
+    // A zombie has no executable. Reaping it is the task of the machine's first process.
+    assert_eventually(|| processes.iter().all(|process| !process.join("exe").exists()));
+    output
 }

@@ -12,7 +12,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use toml::Spanned;
-use toml::de::{DeArray, DeTable, DeValue};
+use toml::de::{DeTable, DeValue};
 
 /// Formats `file:line:column`, or only the file name if `line` is 0.
 fn format_location(file: &str, line: usize, column: usize) -> String {
@@ -268,28 +268,36 @@ impl<'a> TomlDocument<'a> {
 /// Returns the span of the value at `path`. The value is missing from the file if the error concerns a default. In that
 /// case, returns the span of the closest ancestor.
 fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
+    let root = DeValue::Table(root.clone());
+    let mut parent = &root;
     let mut span = 0..0;
-    // The value reached so far, if it is a table or an array. At most one of the two is set.
-    let mut table = Some(root);
-    let mut array: Option<&DeArray> = None;
 
     for segment in path {
-        let child = match segment {
-            PathSegment::Field(name) => table.and_then(|table| find_field(table, name)),
-            PathSegment::Key(name) => table
-                .and_then(|table| table.get_key_value(name.as_str()))
-                .map(|(key, value)| (key.span(), value)),
-            PathSegment::Index(index) => array
-                .and_then(|array| array.get(*index))
-                .map(|value| (value.span(), value)),
+        let Some((child_span, child)) = find_child(parent, segment) else {
+            break;
         };
-        let Some((child_span, value)) = child else { break };
-
         span = child_span;
-        table = value.get_ref().as_table();
-        array = value.get_ref().as_array();
+        parent = child.get_ref();
     }
     span
+}
+
+/// Returns the span that an error about `segment` of `parent` marks, and the value there.
+fn find_child<'a, 'i>(
+    parent: &'a DeValue<'i>,
+    segment: &PathSegment,
+) -> Option<(Range<usize>, &'a Spanned<DeValue<'i>>)> {
+    match segment {
+        PathSegment::Field(name) => find_field(parent.as_table()?, name),
+        PathSegment::Key(name) => {
+            let (key, value) = parent.as_table()?.get_key_value(name.as_str())?;
+            Some((key.span(), value))
+        }
+        PathSegment::Index(index) => {
+            let element = parent.as_array()?.get(*index)?;
+            Some((element.span(), element))
+        }
+    }
 }
 
 /// Returns the span that an error about a field marks, and the field's value. The span is the value of a scalar, but the

@@ -170,6 +170,7 @@ pub(super) fn validate_scenario(scenario: &Scenario) -> ValidationResult {
     validate_settings(&scenario.settings)?;
     validate_keys(scenario.workload.keys, &scenario.settings)?;
     validate_workload(scenario)?;
+    validate_client_behaviour(scenario)?;
     validate_listed_operations(scenario)?;
 
     let topology = scenario.settings.topology();
@@ -863,8 +864,8 @@ fn validate_row_count(field: &'static str, size: usize, max: usize) -> Validatio
     Ok(())
 }
 
-/// Validates `workload.script` and `workload.clients`.
-fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
+/// Validates `workload.clients`.
+fn validate_client_behaviour(scenario: &Scenario) -> ValidationResult {
     let workload = &scenario.workload;
     validate_at_most(
         path!["workload", "clients", "quiet_ms"],
@@ -881,10 +882,16 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
             help,
         );
     }
+    Ok(())
+}
+
+/// Validates `workload.script`.
+fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
+    let workload = &scenario.workload;
 
     let mut script = Vec::new();
     for (index, listed) in workload.script.iter().enumerate() {
-        let op = listed.to_scripted(index).or_else(|field| {
+        let scripted = listed.to_scripted(index).or_else(|field| {
             let help = "`op` is `get k1`, `put k1=2`, `delete k1`, `cas k1 2->3`, `cas k1 absent->3` or `cas k1 ?->3`, \
                         and `node` is a name such as `n1`";
             invalid(
@@ -894,15 +901,16 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
             )
         })?;
 
-        if op.op.key().0 >= workload.keys {
+        let key = scripted.op.key();
+        if key.0 >= workload.keys {
             let help = format!("allowed: k0 to k{}; or raise `workload.keys`", workload.keys - 1);
             return invalid(
                 path!["workload", "script", index, "op"],
-                format!("unknown key {}", op.op.key()),
+                format!("unknown key {key}"),
                 help,
             );
         }
-        script.push(op);
+        script.push(scripted);
     }
     validate_script(&script, &scenario.settings, "workload")
 }
@@ -923,7 +931,8 @@ fn validate_script(script: &[ScriptedOp], settings: &RunSettings, table: &'stati
             let help = format!("allowed: below {end_us} microseconds");
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
-        if previous.is_some_and(|previous| op.id <= previous.id || op.at_us < previous.at_us) {
+        let is_in_order = previous.is_none_or(|previous| previous.id < op.id && previous.at_us <= op.at_us);
+        if !is_in_order {
             return invalid(
                 row_path(),
                 "operation is out of order",

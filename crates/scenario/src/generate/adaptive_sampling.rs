@@ -538,7 +538,11 @@ impl AdaptiveSampler<'_> {
         let window_ms = until_ms - self.outage_end_ms;
         let at_ms = self.outage_end_ms + self.sampler.uniform_between(window_ms / 8, window_ms / 2);
 
-        let wipes = can_wipe && (!can_change_members || self.sampler.one_in(2));
+        let wipes = if can_wipe && can_change_members {
+            self.sampler.one_in(2)
+        } else {
+            can_wipe
+        };
         if wipes {
             let for_ms = self.sampler.log_uniform_in([1, self.failover_ms.min(window_ms / 4)]);
             self.scenario
@@ -684,26 +688,30 @@ impl AdaptiveSampler<'_> {
             return own;
         }
 
-        // Keep at least a third of the candidates.
+        let mut patterns = self.sample_pattern_subset(own);
+        if self.configuration.has(Setting::Sequences) {
+            let sequences = patterns.len().div_ceil(2).max(1);
+            return vec![FaultPattern::RandomSequence; sequences];
+        }
+
+        let wanted_sequences = if self.configuration.has(Setting::Patterns) {
+            0
+        } else {
+            patterns.len().div_ceil(2)
+        };
+        let min_sequences = if patterns.is_empty() || nodes == 1 { 1 } else { 0 };
+        patterns.extend(vec![FaultPattern::RandomSequence; wanted_sequences.max(min_sequences)]);
+        patterns
+    }
+
+    /// Returns at least a third of the candidate patterns, in a random order.
+    fn sample_pattern_subset(&mut self, own: Vec<FaultPattern>) -> Vec<FaultPattern> {
         let mut patterns = self.candidate_patterns(own);
         self.sampler.shuffle(&mut patterns);
+
         let candidates = patterns.len() as u64;
         let count = self.sampler.uniform_between(candidates.div_ceil(3), candidates) as usize;
         patterns.truncate(count);
-
-        let mut sequences = if self.configuration.has(Setting::Patterns) {
-            0
-        } else {
-            count.div_ceil(2)
-        };
-        if self.configuration.has(Setting::Sequences) {
-            patterns.clear();
-        }
-        if patterns.is_empty() || nodes == 1 {
-            sequences = sequences.max(1);
-        }
-
-        patterns.extend(vec![FaultPattern::RandomSequence; sequences]);
         patterns
     }
 

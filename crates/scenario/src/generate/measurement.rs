@@ -150,17 +150,9 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
 
     /// Leaves clusters of `nodes` out of the search if they do not work without faults.
     fn measure_size(&mut self, nodes: u16) {
-        // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
-        let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
-        // A size with a violation is kept if the system is to blame: it has promised that size, or has served unsafely.
-        let keeps_size = |measured: &Measurement| match measured.violation {
-            Some(_) => is_promised || (measured.has_served && measured.is_unsafe),
-            None => measured.has_served,
-        };
-
         let run = MeasurementRun::Size(nodes);
         let problem = match self.run(run) {
-            Ok(measurement) if keeps_size(&measurement) => {
+            Ok(measurement) if self.should_keep_size(&measurement) => {
                 self.record_violation(run, &measurement);
                 return;
             }
@@ -172,5 +164,18 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
 
         let first_line = problem.lines().next().unwrap_or_default();
         self.profile.skipped_sizes.push((nodes, first_line.to_owned()));
+    }
+
+    /// Returns whether the measured size stays in the search: it works, or it has a violation for which the system is
+    /// to blame.
+    fn should_keep_size(&self, measurement: &Measurement) -> bool {
+        if measurement.violation.is_none() {
+            return measurement.has_served;
+        }
+
+        // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
+        let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
+        let has_served_unsafely = measurement.has_served && measurement.is_unsafe;
+        is_promised || has_served_unsafely
     }
 }

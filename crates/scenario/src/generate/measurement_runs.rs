@@ -101,11 +101,11 @@ impl MeasurementRun {
         let isolation_ms = self.isolation_ms(profile).unwrap_or(0);
 
         let mut scenario = single_site_scenario(base, nodes);
-        self.extend_timeouts(&mut scenario.settings.timing, profile);
-        let calm_ms = self.calm_ms(&scenario.settings.timing, isolation_ms);
-
         let timing = &mut scenario.settings.timing;
+        self.extend_timeouts(timing, profile);
+        let calm_ms = self.calm_ms(timing, isolation_ms);
         timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
+
         // The check `connected_majority` derives its limit from the failover time, which is not yet known. Assume one
         // for which the isolation stays within that limit.
         timing.failover_ms = Some(if self.has_faults() {

@@ -334,13 +334,11 @@ mod tests {
     #[test]
     fn every_seed_samples_a_valid_scenario() {
         let swarm = swarm_scenario();
-        let mut shapes = BTreeSet::new();
 
         for seed in 0..300 {
             let sampled = sample(&swarm, seed);
             sampled.validate().unwrap();
             assert_eq!(sampled, sample(&swarm, seed));
-            shapes.insert((sampled.settings.topology().node_count, sampled.settings.sites.len()));
 
             let faults = swarm.generate(seed).unwrap().faults;
             assert!(!faults.is_empty());
@@ -351,24 +349,40 @@ mod tests {
                 sampled.settings.timing.duration_ms,
             )
             .unwrap();
+        }
+    }
 
-            // A service may be unaffected by the optional kinds, so each seed needs another kind too.
-            let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
-            let optional_kinds = [
-                FaultKindId::SlowDisk,
-                FaultKindId::DiskErrors,
-                FaultKindId::FullDisk,
-                FaultKindId::PowerLoss,
-                FaultKindId::Clock,
-                FaultKindId::Membership,
-            ];
+    #[test]
+    fn every_seed_has_a_fault_kind_that_affects_every_service() {
+        let swarm = swarm_scenario();
+        let optional_kinds = [
+            FaultKindId::SlowDisk,
+            FaultKindId::DiskErrors,
+            FaultKindId::FullDisk,
+            FaultKindId::PowerLoss,
+            FaultKindId::Clock,
+            FaultKindId::Membership,
+        ];
+
+        for seed in 0..300 {
+            let sampled = sample(&swarm, seed);
+            let kinds = sampled.nemesis.unwrap().kinds;
             assert!(
-                kinds.clone().any(|kind| !optional_kinds.contains(kind)),
+                kinds.iter().any(|kind| !optional_kinds.contains(kind)),
                 "none of {kinds:?} affects every service"
             );
         }
+    }
 
-        // Every shape within the default bounds occurs.
+    #[test]
+    fn every_shape_within_the_default_bounds_is_sampled() {
+        let swarm = swarm_scenario();
+        let mut shapes = BTreeSet::new();
+        for seed in 0..300 {
+            let sampled = sample(&swarm, seed);
+            shapes.insert((sampled.settings.topology().node_count, sampled.settings.sites.len()));
+        }
+
         for nodes in 3..=7 {
             for sites in 1..=3 {
                 assert!(shapes.contains(&(nodes, sites)), "{shapes:?}");

@@ -16,17 +16,14 @@ pub(super) fn ddmin(
     let mut chunk_size = items(search.best());
     while chunk_size >= min_chunk.max(1) {
         let has_removed_any = remove_chunks(search, chunk_size, &items, &without);
-        if search.is_exhausted() {
+        // A pass over single items is repeated after any removal, because that may have made other items unnecessary.
+        let is_minimal = chunk_size == 1 && !has_removed_any;
+        if search.is_exhausted() || is_minimal {
             break;
         }
 
-        let count = items(search.best());
-        chunk_size = match chunk_size {
-            // Repeat, because an item that was needed earlier may no longer be.
-            1 if has_removed_any => 1,
-            1 => break,
-            _ => (chunk_size.min(count) / 2).max(1),
-        };
+        let largest_chunk = chunk_size.min(items(search.best()));
+        chunk_size = (largest_chunk / 2).max(1);
     }
 }
 

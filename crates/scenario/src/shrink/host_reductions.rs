@@ -59,7 +59,7 @@ pub(super) fn merge_clients(base: &RunSpec, removed: usize, into: usize) -> Opti
 }
 
 /// Retains the nodes (0-based) and clients that match the predicates. A site left without nodes is removed along with
-/// its clients. Returns `None` if no node or no client would remain.
+/// its clients. Returns `None` if no client would remain, or no node other than witnesses.
 fn retain_hosts(
     base: &RunSpec,
     keeps_node: impl Fn(usize) -> bool,
@@ -91,13 +91,17 @@ fn retain_hosts(
         return None;
     }
 
-    let exists = |name: &str| sites.iter().any(|site| site.name == name);
-    let latencies = &mut smaller.settings.latency.between;
-    latencies.retain(|pair| exists(&pair.a) && exists(&pair.b));
-
+    remove_latencies_of_missing_sites(&mut smaller);
     let new = smaller.settings.topology();
     HostMapping::new(&old, &new, keeps_node, kept_clients).apply(&mut smaller);
     Some(smaller)
+}
+
+fn remove_latencies_of_missing_sites(spec: &mut RunSpec) {
+    let sites = &spec.settings.sites;
+    let exists = |name: &str| sites.iter().any(|site| site.name == name);
+    let latencies = &mut spec.settings.latency.between;
+    latencies.retain(|pair| exists(&pair.a) && exists(&pair.b));
 }
 
 /// A mapping from the hosts of one topology to those of another.

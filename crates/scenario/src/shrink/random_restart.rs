@@ -36,13 +36,13 @@ pub(super) fn candidates(base: &RunSpec, round: u64) -> impl Iterator<Item = Opt
 
     samples.map(move |(size, number): (usize, u64)| {
         // The networks alternate. If `base` has no jitter, every second candidate is `None`.
-        let base = if number.is_multiple_of(2) {
-            &reliable
+        let variant = if number.is_multiple_of(2) {
+            Some(&reliable)
         } else {
-            with_jitter.as_ref()?
+            with_jitter.as_ref()
         };
         let sample = Sample {
-            base,
+            base: variant?,
             size,
             number,
             round,

@@ -607,10 +607,9 @@ fn latency_is_kept_while_both_sites_remain() {
     assert_eq!(fewer.settings.latency.between, [between("east", "west")]);
 }
 
-#[test]
-fn scheduled_message_faults_and_jitter_can_be_removed() {
-    let base = two_sites();
-    let disturbed = edited(&base, |spec| {
+/// Returns `base` with a scheduled fault that loses messages, and without its list of message faults.
+fn with_scheduled_message_loss(base: &RunSpec) -> RunSpec {
+    edited(base, |spec| {
         let chaos = MessageChaos {
             loss_ppm: 1000,
             ..MessageChaos::default()
@@ -623,7 +622,13 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
         };
         spec.faults.push(Fault::new(9000, Some(500), kind));
         spec.message_faults = None;
-    });
+    })
+}
+
+#[test]
+fn scheduled_message_faults_can_be_removed() {
+    let base = two_sites();
+    let disturbed = with_scheduled_message_loss(&base);
 
     assert_eq!(
         fault_descriptions(&disturbed).len(),
@@ -633,11 +638,15 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
         fault_descriptions(&list_reductions::without_scheduled_message_faults(&disturbed)),
         fault_descriptions(&base)
     );
+}
 
-    // The scenario also has jitter and loss throughout the run. Removing the jitter keeps the loss.
+#[test]
+fn removing_jitter_keeps_message_loss() {
+    let disturbed = with_scheduled_message_loss(&two_sites());
     let baseline = disturbed.settings.messages;
     assert!(baseline.jitter_ms > 0);
     assert!(baseline.loss_ppm > 0);
+
     assert_eq!(
         list_reductions::without_jitter(&disturbed).settings.messages,
         MessageChaos {

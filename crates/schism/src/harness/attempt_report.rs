@@ -40,6 +40,14 @@ struct ResponseText {
 }
 
 impl OperationLog {
+    fn new(key: u64, request: String) -> OperationLog {
+        OperationLog {
+            key,
+            request,
+            attempts: Vec::new(),
+        }
+    }
+
     /// Returns `true` if more than one attempt may have taken effect.
     fn may_be_duplicated(&self) -> bool {
         let unrefused = self.attempts.iter().filter(|attempt| !attempt.is_refused);
@@ -103,16 +111,14 @@ pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
         let node = run.plan.spec.topology.host_name(attempt.node);
         let attempt_text = AttemptText::new(attempt, node, model_text.as_ref());
 
-        let (key, request) = match model_text {
-            Some(OperationText { key, request, .. }) => (key, request),
-            None => (op.key().0.into(), op.to_string()),
+        let empty_log = match model_text {
+            Some(text) => OperationLog::new(text.key, text.request),
+            None => OperationLog::new(op.key().0.into(), op.to_string()),
         };
-        let log = logs.entry(operation.id).or_insert(OperationLog {
-            key,
-            request,
-            attempts: Vec::new(),
-        });
-        log.attempts.push(attempt_text);
+        logs.entry(operation.id)
+            .or_insert(empty_log)
+            .attempts
+            .push(attempt_text);
     }
     logs
 }
@@ -150,19 +156,22 @@ pub(super) fn format_retries(
     let describe = |id: u32| {
         let operation = history.operations.iter().find(|operation| operation.id == id)?;
         let log = logs.get(&id)?;
-        let line = format_attempts(operation, &log.attempts)?;
-        if duplicate != Some(id) {
-            return Some(line);
-        }
-
-        let request = abbreviate(&log.request);
-        Some(format!(
-            "the history is explained if this retried write was applied twice: {request}, {line}"
-        ))
+        format_attempts(operation, &log.attempts)
     };
 
+    let mut lines = Vec::new();
+    if let Some(id) = duplicate
+        && let Some(line) = describe(id)
+    {
+        let request = abbreviate(&logs[&id].request);
+        lines.push(format!(
+            "the history is explained if this retried write was applied twice: {request}, {line}"
+        ));
+    }
+
     let others = implicated.iter().copied().filter(|id| duplicate != Some(*id));
-    duplicate.into_iter().chain(others).filter_map(describe).collect()
+    lines.extend(others.filter_map(describe));
+    lines
 }
 
 /// Returns the key of the first `implicated` operation that was attempted.

@@ -214,28 +214,30 @@ impl ConvergentModel for KeyValue {
                 .filter(|update| !update.response.is_some_and(is_failed_cas))
         };
 
-        // Each rejected explanation replaces this error with a more specific one.
-        let mut error = ReadError::UnknownValue;
-
-        // The initial state explains a missing value, unless a write has been acknowledged.
-        if value.is_none() {
-            match writes().rfind(|write| write.response.is_some()) {
-                Some(acknowledged) => error = ReadError::MissingWrite(*acknowledged.op),
-                None => return Ok(None),
-            }
+        let last_acknowledged = writes().rfind(|write| write.response.is_some());
+        let is_initial_state = value.is_none() && last_acknowledged.is_none();
+        if is_initial_state {
+            return Ok(None);
         }
 
-        // A write of the value explains it, unless that write has certainly been overwritten.
+        let mut last_overwrite = None;
         for write in writes().filter(|write| write.op.written_value() == value) {
             let Some(later) = writes().find(|later| write.precedes(later)) else {
                 return Ok(value);
             };
-            error = ReadError::Overwritten {
+            last_overwrite = Some(ReadError::Overwritten {
                 write: *write.op,
                 later: *later.op,
-            };
+            });
         }
-        Err(error.into())
+
+        if let Some(error) = last_overwrite {
+            return Err(error.into());
+        }
+        match last_acknowledged {
+            Some(write) if value.is_none() => Err(ReadError::MissingWrite(*write.op).into()),
+            _ => Err(ReadError::UnknownValue.into()),
+        }
     }
 }
 

@@ -28,6 +28,13 @@ pub(super) struct ConvergenceChecker<M: WorkloadModel> {
 /// An operation in the history, with its request and response.
 type Call<'a, M> = (&'a Operation, &'a CallRecord<M>);
 
+/// A final read, with the state of the replica that explains its response.
+struct FinalRead<'a, State> {
+    read: &'a Operation,
+    node: HostId,
+    state: State,
+}
+
 /// The updates that a read must include.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RequiredUpdates {
@@ -80,10 +87,11 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
 
         let mut first_final = None;
         for (read, CallRecord { op, ret }) in reads {
-            let (Some(response), Some(by)) = (ret, read.acknowledger()) else {
+            let Some(response) = ret else { continue };
+            let Some(acknowledger) = read.acknowledger() else {
                 continue;
             };
-            let node = by.node;
+            let node = acknowledger.node;
 
             if let Err(reason) = self.explain(read, response, &updates, RequiredUpdates::None) {
                 let explanation = format!("{node} gave an impossible response: {reason}");
@@ -102,12 +110,14 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
             };
 
             // The state behind the first final read must allow the response of each later one.
-            let (first_read, first_node, first_state) = &*first_final.get_or_insert((read, node, state));
-            let agrees = self.model.step(first_state, op, Some(response)).is_some();
+            let first = first_final.get_or_insert(FinalRead { read, node, state });
+            let agrees = self.model.step(&first.state, op, Some(response)).is_some();
             if !agrees {
-                let explanation =
-                    format!("the replicas did not converge: the final reads of {first_node} and {node} differ");
-                return Some(violation(CheckName::Convergence, explanation, &[first_read, read]));
+                let explanation = format!(
+                    "the replicas did not converge: the final reads of {} and {node} differ",
+                    first.node
+                );
+                return Some(violation(CheckName::Convergence, explanation, &[first.read, read]));
             }
         }
         None

@@ -184,9 +184,7 @@ fn format_note(note: &str) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn summary_counts_hits_and_suggests_how_to_cover_the_rest() {
-        // Each call of `add` supplies the hit counts of one seed.
+    fn summary_of_two_seeds() -> CoverageSummary {
         let mut summary = CoverageSummary::default();
         summary.add(&BTreeMap::from([
             (CoveragePoint::LeaderReplaced, 2),
@@ -196,8 +194,12 @@ mod tests {
             (CoveragePoint::LeaderReplaced, 3),
             (CoveragePoint::ResponseAfterTimeout, 1),
         ]));
+        summary
+    }
 
-        let lines = summary.format_lines("shop", "chaos");
+    #[test]
+    fn summary_counts_hits_and_suggests_how_to_cover_the_rest() {
+        let lines = summary_of_two_seeds().format_lines("shop", "chaos");
         assert_eq!(
             lines[0],
             "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)"
@@ -209,16 +211,23 @@ mod tests {
                          `service`); two concurrent leaders (use host.record_role); power loss on a majority (use \
                          host.data_dir); leader clock skew (use scenario `service`)";
         assert!(words.join(" ").ends_with(uncovered), "{lines:#?}");
+    }
 
-        // The scenario that the test already uses is not suggested.
-        let lines = summary.format_lines("shop", "service");
+    #[test]
+    fn scenario_in_use_is_not_suggested() {
+        let lines = summary_of_two_seeds().format_lines("shop", "service");
         assert!(lines.iter().all(|line| !line.contains("`service`")));
+    }
 
+    #[test]
+    fn nothing_is_suggested_if_all_points_are_covered() {
+        let mut summary = summary_of_two_seeds();
         let all_points = REPORTED_POINTS
             .iter()
             .map(|reported| (reported.point, 100_000))
             .collect();
         summary.add(&all_points);
+
         let lines = summary.format_lines("shop", "service");
         assert!(lines.iter().all(|line| !line.contains("Not covered")));
     }

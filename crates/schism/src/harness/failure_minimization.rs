@@ -154,8 +154,23 @@ fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Opti
         });
     }
 
-    let partial_file = partial_path(file);
-    let resumed = match read_earlier_result(&partial_file) {
+    let shrunk = resume_or_start_search(shrinker, failure, &partial_path(file), limits)?;
+    Some(MinimizedRun {
+        file: file.to_owned(),
+        shrunk: ShrinkResult { before, ..shrunk },
+        is_cached: false,
+        budget_s,
+    })
+}
+
+/// Shrinks the run in `partial_file` if there is one that still fails, or else the original run. Removes that file.
+fn resume_or_start_search(
+    shrinker: &Shrinker<'_>,
+    failure: Failure,
+    partial_file: &Path,
+    limits: &ShrinkLimits,
+) -> Option<ShrinkResult> {
+    let resumed = match read_earlier_result(partial_file) {
         Some(partial) => shrink(&partial, failure, shrinker, limits).ok(),
         None => None,
     };
@@ -163,14 +178,7 @@ fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Opti
 
     // The file does not exist if no candidate failed.
     let _ = std::fs::remove_file(partial_file);
-
-    let shrunk = shrunk?;
-    Some(MinimizedRun {
-        file: file.to_owned(),
-        shrunk: ShrinkResult { before, ..shrunk },
-        is_cached: false,
-        budget_s,
-    })
+    shrunk
 }
 
 /// Returns the file that holds the best run so far, while the one for `file` is being minimized.

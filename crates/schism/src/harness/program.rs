@@ -345,28 +345,36 @@ impl Program {
     async fn supervise(&self, child: &Child, host: &Host, guard: &StopGuard) {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
 
-        // This completes only for a misconfiguration. It is polled first, so that such an exit is not also a failure.
-        let abort_if_misconfigured = async {
-            let status = child.wait().await;
-            let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
-            let quit_at_start = schism_process::is_orderly_exit(status) && !is_expected && is_starting(host, guard);
-            if quit_at_start || lacks_command_or_library(status) {
-                let remedy = if status.success() {
-                    "\na command that runs only once belongs in [[setup]]"
-                } else {
-                    ""
-                };
-                return abort_start(host, child.describe_exit(status) + remedy);
-            }
-            std::future::pending().await
-        };
-
         tokio::select! {
             biased;
-            () = abort_if_misconfigured => {}
+            // This is polled first, so that such an exit is not also reported as a failure.
+            reason = Self::wait_for_misconfiguration(child, &expected_exits, host, guard) => abort_start(host, reason),
             () = async { child.supervise(&expected_exits, self.stop_signal.name()).await } => {}
             () = child.report_first_panic() => {}
         }
+    }
+
+    /// Describes the exit of `child` if it shows a misconfiguration. After any other exit, never returns.
+    async fn wait_for_misconfiguration(
+        child: &Child,
+        expected_exits: &[i32],
+        host: &Host,
+        guard: &StopGuard,
+    ) -> String {
+        let status = child.wait().await;
+        let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
+        let quit_at_start = schism_process::is_orderly_exit(status) && !is_expected && is_starting(host, guard);
+        let is_misconfigured = quit_at_start || lacks_command_or_library(status);
+        if !is_misconfigured {
+            return std::future::pending().await;
+        }
+
+        let remedy = if status.success() {
+            "\na command that runs only once belongs in [[setup]]"
+        } else {
+            ""
+        };
+        child.describe_exit(status) + remedy
     }
 
     /// Expands the placeholders for `node`, and resolves relative paths. `data_dir` returns the data directory of any

@@ -17,11 +17,12 @@ pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) ->
 
     // An ignored test must be requested explicitly.
     let is_ignored = std::env::args().any(|arg| arg == "--ignored" || arg == "--include-ignored");
-    let run = match (is_nextest, is_ignored) {
-        (true, false) => format!("cargo nextest run -p {package} {target} -E 'test(={name})'"),
-        (true, true) => format!("cargo nextest run -p {package} {target} --run-ignored all -E 'test(={name})'"),
-        (false, false) => format!("cargo test -p {package} {target} -- --exact {name}"),
-        (false, true) => format!("cargo test -p {package} {target} -- --include-ignored --exact {name}"),
+    let run = if is_nextest {
+        let ignored_flag = if is_ignored { " --run-ignored all" } else { "" };
+        format!("cargo nextest run -p {package} {target}{ignored_flag} -E 'test(={name})'")
+    } else {
+        let ignored_flag = if is_ignored { " --include-ignored" } else { "" };
+        format!("cargo test -p {package} {target} --{ignored_flag} --exact {name}")
     };
 
     if cfg!(windows) {
@@ -58,28 +59,37 @@ fn entry_in_tests_dir(file: &str) -> Option<&str> {
 /// a leading space.
 fn feature_flags(manifest: &str, enabled: &[&str]) -> String {
     let manifest: toml::Table = manifest.parse().unwrap_or_default();
-    let implied_by = |feature: &str| manifest.get("features")?.get(feature)?.as_array();
+    let mut flags = String::new();
 
-    // Omit the features that `default` implies, directly or indirectly.
+    let declares_default = implied_features(&manifest, "default").is_some();
+    if declares_default && !enabled.contains(&"default") {
+        flags += " --no-default-features";
+    }
+
     let mut explicit = enabled.to_vec();
-    let mut implied = vec!["default"];
-    while let Some(feature) = implied.pop() {
-        let Some(index) = explicit.iter().position(|known| *known == feature) else {
-            continue;
-        };
-        explicit.remove(index);
-        if let Some(features) = implied_by(feature) {
-            implied.extend(features.iter().filter_map(toml::Value::as_str));
-        }
+    remove_with_implied(&mut explicit, "default", &manifest);
+    if !explicit.is_empty() {
+        flags += &format!(" --features {}", explicit.join(","));
     }
+    flags
+}
 
-    let lacks_default = implied_by("default").is_some() && !enabled.contains(&"default");
-    let no_default = if lacks_default { " --no-default-features" } else { "" };
-    if explicit.is_empty() {
-        no_default.to_owned()
-    } else {
-        format!("{no_default} --features {}", explicit.join(","))
+/// If `features` contains `feature`, removes it and, recursively, those that it implies.
+fn remove_with_implied(features: &mut Vec<&str>, feature: &str, manifest: &toml::Table) {
+    let Some(index) = features.iter().position(|listed| *listed == feature) else {
+        return;
+    };
+    features.remove(index);
+
+    for implied in implied_features(manifest, feature).unwrap_or_default() {
+        remove_with_implied(features, implied, manifest);
     }
+}
+
+/// Returns the features that `feature` implies directly, or `None` if the manifest does not declare it.
+fn implied_features<'a>(manifest: &'a toml::Table, feature: &str) -> Option<Vec<&'a str>> {
+    let implied = manifest.get("features")?.get(feature)?.as_array()?;
+    Some(implied.iter().filter_map(toml::Value::as_str).collect())
 }
 
 /// Returns the flag that selects the profile of a test executable, which cargo writes to `PROFILE/deps`. The flag has a

@@ -87,6 +87,41 @@ struct OperationResult {
     leader_hint: Option<HostId>,
 }
 
+impl OperationResult {
+    /// An operation has definitely failed until it makes an attempt that is not refused.
+    const BEFORE_FIRST_ATTEMPT: OperationResult = OperationResult {
+        status: OperationStatus::Fail,
+        hash: 0,
+        attempts: 0,
+        leader_hint: None,
+    };
+
+    /// Updates the result after another attempt. A refusal leaves the status as it is.
+    fn add_attempt(&mut self, attempt: AttemptResult) {
+        self.attempts += 1;
+        self.leader_hint = None;
+
+        match attempt.reply {
+            ClientReply::Ok {
+                outcome,
+                acknowledged_by,
+                term,
+            } => {
+                let by = Some(Acknowledger {
+                    node: acknowledged_by,
+                    term,
+                });
+                self.status = OperationStatus::Ok { outcome, by };
+                self.hash = attempt.hash;
+            }
+            ClientReply::Refused { hint } => self.leader_hint = hint,
+            ClientReply::Failed | ClientReply::SessionExpired { .. } | ClientReply::Unknown => {
+                self.status = OperationStatus::Info;
+            }
+        }
+    }
+}
+
 impl<S: Service> ScriptState<S> {
     pub(crate) fn new(adapter: Arc<ServiceCluster<S>>, plan: &RunPlan) -> ScriptState<S> {
         let topology = &plan.spec.topology;
@@ -345,58 +380,29 @@ impl<S: Service> ScriptState<S> {
     ) -> OperationResult {
         let deadline = operation.start + self.recovery_timeout;
         let mut node = target_node.unwrap_or(self.nodes[0]);
-        let mut attempts = 0;
-        // The nodes that have been tried since the last delay.
-        let mut tried = HostSet::EMPTY;
-        // The operation has definitely failed as long as every attempt is refused.
-        let mut status = OperationStatus::Fail;
+        let mut tried_since_delay = HostSet::EMPTY;
+        let mut result = OperationResult::BEFORE_FIRST_ATTEMPT;
 
         loop {
-            let AttemptResult { reply, hash } = self.attempt(host, node, operation, attempts).await;
-            attempts += 1;
+            let attempt = self.attempt(host, node, operation, result.attempts).await;
+            result.add_attempt(attempt);
 
-            let leader_hint = match reply {
-                ClientReply::Ok {
-                    outcome,
-                    acknowledged_by,
-                    term,
-                } => {
-                    let by = Some(Acknowledger {
-                        node: acknowledged_by,
-                        term,
-                    });
-                    return OperationResult {
-                        status: OperationStatus::Ok { outcome, by },
-                        hash,
-                        attempts,
-                        leader_hint: None,
-                    };
-                }
-                ClientReply::Refused { hint } => hint,
-                ClientReply::Failed | ClientReply::SessionExpired { .. } | ClientReply::Unknown => {
-                    status = OperationStatus::Info;
-                    None
-                }
+            let should_retry = match result.status {
+                OperationStatus::Ok { .. } => false,
+                OperationStatus::Fail => true,
+                OperationStatus::Info => self.tolerates_duplicates(operation),
             };
-
-            let may_retry = target_node.is_none() && host.scenario_time() < deadline;
-            let is_retry_safe = status == OperationStatus::Fail || self.tolerates_duplicates(operation);
-            if !may_retry || !is_retry_safe {
-                return OperationResult {
-                    status,
-                    hash: 0,
-                    attempts,
-                    leader_hint,
-                };
+            if !should_retry || target_node.is_some() || host.scenario_time() >= deadline {
+                return result;
             }
 
             // Follow a hint at once, unless its node has been tried. Such a cycle of hints means that an election is in
             // progress, so wait and then try the next node, as when there is no hint.
-            tried.insert(node);
-            match leader_hint {
-                Some(hint) if !tried.contains(hint) => node = hint,
+            tried_since_delay.insert(node);
+            match result.leader_hint {
+                Some(hint) if !tried_since_delay.contains(hint) => node = hint,
                 _ => {
-                    tried = HostSet::EMPTY;
+                    tried_since_delay = HostSet::EMPTY;
                     node = self.node_after(node);
                     host.sleep(RETRY_DELAY).await;
                 }

@@ -50,6 +50,19 @@ struct SeedResults {
     problems: BTreeMap<RunPosition, Problem>,
 }
 
+impl RunPosition {
+    /// Returns the position of `seed`. A replacement has the offset of the requested seed that it replaces.
+    fn new(seed: u64, first_seed: u64, is_replacement: bool) -> RunPosition {
+        let requested_seed = if is_replacement {
+            seed.wrapping_sub(REPLACEMENT_OFFSET)
+        } else {
+            seed
+        };
+        let offset = requested_seed.wrapping_sub(first_seed);
+        RunPosition { offset, is_replacement }
+    }
+}
+
 impl SeedResults {
     /// Adds the result of `seed`, and returns how the sweep should continue.
     fn add(&mut self, seed: u64, position: RunPosition, result: Result<TestRun, RunError>) -> SweepControl {
@@ -171,8 +184,20 @@ impl TestDriver {
         let instance = (self.runner.factory)(self.input.settings())?;
         let generator = create_generator(self.input.clone(), &*instance.target.cluster, self)?;
         let rule = self.tally_rule(&generator, instance, is_single_seed);
+        let run_seed = self.prepare_seed_runner(&generator, seeds.iter().start, is_single_seed)?;
 
-        let first_seed = seeds.iter().start;
+        let results = self.run_seeds(seeds, jobs, rule, run_seed);
+        self.check_failures(&results, &generator, seeds, jobs)?;
+        self.check_evidence(&results)
+    }
+
+    /// Checks that `first_seed` is deterministic, and returns a function that gives the result of any seed.
+    fn prepare_seed_runner(
+        &self,
+        generator: &Generator,
+        first_seed: u64,
+        is_single_seed: bool,
+    ) -> Result<impl Fn(u64) -> Result<TestRun, RunError> + Send + Sync + use<>, TestFailure> {
         let first_spec = generator.generate(first_seed)?;
         let first_result = self.check_determinism(&first_spec)?;
 
@@ -183,18 +208,15 @@ impl TestDriver {
         } else {
             Visibility::Page
         };
-        let run_seed = move |seed| {
-            // The first seed has already run, but has not printed its output.
-            if seed == first_seed && !is_single_seed {
+
+        Ok(move |seed: u64| {
+            // The first seed has already run. It runs again only to print its output.
+            if seed == first_seed && visibility != Visibility::Output {
                 return first_result.clone();
             }
             let request = RunRequest::Seed(seed_generator.clone(), seed);
             runner.run(request, TRIAL_CAPTURE, visibility)
-        };
-
-        let results = self.run_seeds(seeds, jobs, rule, run_seed);
-        self.check_failures(&results, &generator, seeds, jobs)?;
-        self.check_evidence(&results)
+        })
     }
 
     /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the
@@ -248,17 +270,11 @@ impl TestDriver {
 
         let never_interrupt = || SweepControl::Continue;
         sweep(all_seeds, jobs, run_seed, &never_interrupt, |seed, result| {
-            // A replacement takes the position of the requested seed that it replaces.
             let is_replacement = results.tally.pending.contains(&seed) && !measurements.contains(&seed);
-            let requested_seed = if is_replacement {
-                seed.wrapping_sub(REPLACEMENT_OFFSET)
-            } else {
-                seed
-            };
-            let offset = requested_seed.wrapping_sub(seeds.iter().start);
+            let position = RunPosition::new(seed, seeds.iter().start, is_replacement);
 
             let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-            let control = results.add(seed, RunPosition { offset, is_replacement }, result);
+            let control = results.add(seed, position, result);
 
             let completed = results.tally.requested_seeds();
             self.progress
@@ -430,11 +446,7 @@ impl TestDriver {
             );
 
             if let Some(seed) = investigation.schedules.failing_seed {
-                // Repeat that run, so that `?` returns its failure. If it passes now, it is not deterministic.
-                self.run_without_failure(&recording.spec.with_seed(seed), origin(file.to_owned()))?;
-                return Err(TestFailure::Harness(format!(
-                    "seed {seed} is not deterministic: it failed only once"
-                )));
+                return Err(self.reproduce_failure(&recording.spec.with_seed(seed), origin(file.to_owned())));
             }
             if let Some(doubt) = investigation.doubt {
                 doubts.push(doubt);
@@ -461,6 +473,14 @@ impl TestDriver {
         )))
     }
 
+    /// Repeats a run that has failed, and returns its failure. If it now passes, returns that it is not deterministic.
+    fn reproduce_failure(&self, spec: &RunSpec, origin: RunOrigin) -> TestFailure {
+        match self.run_without_failure(spec, origin) {
+            Err(failure) => failure,
+            Ok(_) => TestFailure::Harness(format!("seed {} is not deterministic: it failed only once", spec.seed)),
+        }
+    }
+
     /// A replay only has to show that the recorded failure is gone. The seeds that follow provide the other evidence.
     fn is_required_of_replay(&self, requirement: UnmetRequirement) -> bool {
         match requirement {
@@ -478,22 +498,24 @@ impl TestDriver {
             Visibility::Operations
         };
 
-        let (failed, details) = match self.runner.run(spec.into(), Capture::default(), visibility) {
-            Ok(run) if run.summary.outcome.verdict != Verdict::Violation => return Ok(run.summary),
-            Ok(run) => (
-                FailedCheck::from_violations(&run.summary.outcome.violations),
-                run.details,
-            ),
-            Err(error) => (vec![error.into_failure()?], Default::default()),
+        let failure = |failed, details| {
+            TestFailure::Violation(Box::new(FailingRun {
+                origin,
+                failed,
+                details,
+                minimized: None,
+                saved: None,
+            }))
         };
 
-        Err(TestFailure::Violation(Box::new(FailingRun {
-            origin,
-            failed,
-            details,
-            minimized: None,
-            saved: None,
-        })))
+        match self.runner.run(spec.into(), Capture::default(), visibility) {
+            Ok(run) if run.summary.outcome.verdict == Verdict::Violation => {
+                let failed = FailedCheck::from_violations(&run.summary.outcome.violations);
+                Err(failure(failed, run.details))
+            }
+            Ok(run) => Ok(run.summary),
+            Err(error) => Err(failure(vec![error.into_failure()?], Default::default())),
+        }
     }
 
     /// Returns `true` if the test's own code, which is part of the system, explains why a replay differs. A new build

@@ -474,10 +474,13 @@ fn leader_fault_targets_writing_node_if_no_leader_is_reported() {
 }
 
 #[test]
-fn configuration_errors_suggest_a_fix() {
+fn missing_scenario_is_named() {
     let no_scenario = failure_output("without_a_scenario", &[]);
     assert!(no_scenario.join(" ").contains("no-such-file.toml"), "{no_scenario:#?}");
+}
 
+#[test]
+fn typo_in_a_scenario_is_marked_and_a_fix_is_suggested() {
     let typo = failure_output("with_a_typo", &[]);
     let [_headline, message, source_line, marker, help, ..] = &typo[..] else {
         panic!("{typo:#?}")
@@ -489,7 +492,10 @@ fn configuration_errors_suggest_a_fix() {
     assert!(source_line.starts_with("6 | timing"), "{typo:#?}");
     assert!(marker.ends_with("           ^^^^^^^^^^"), "{typo:#?}");
     assert!(help.starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
+}
 
+#[test]
+fn invalid_environment_variables_are_explained() {
     let budget = failure_output("loses_data", &[("SCHISM_SHRINK", "lots")]);
     let expected = "invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds";
     assert!(budget.join(" ").contains(expected), "{budget:#?}");

@@ -203,29 +203,34 @@ impl EventRecorder {
         if self.is_between_steps.load(Ordering::Relaxed) {
             return self.step_start();
         }
+        self.time_within_step()
+    }
 
+    fn time_within_step(&self) -> TrueTime {
         // Time stands still while a task is polled, so the first call of each poll caches it.
         let poll_time_ns = self.poll_time_ns.load(Ordering::Relaxed);
         if poll_time_ns != UNKNOWN_TIME {
             return TrueTime::from_nanos(poll_time_ns);
         }
 
-        // In `polled` and `running`, `WORLD` means that there is no such host.
-        let polled = HostId(self.polled.load(Ordering::Relaxed));
-        if polled == HostId::WORLD {
-            // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
-            // cached.
-            let running = HostId(self.running.load(Ordering::Relaxed));
-            return if running == HostId::WORLD {
-                self.simulator_time()
-            } else {
-                self.now_at(running)
-            };
+        if let Some(polled) = Self::load_host(&self.polled) {
+            let now = self.now_at(polled);
+            self.poll_time_ns.store(now.as_nanos(), Ordering::Relaxed);
+            return now;
         }
 
-        let now = self.now_at(polled);
-        self.poll_time_ns.store(now.as_nanos(), Ordering::Relaxed);
-        now
+        // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
+        // cached.
+        match Self::load_host(&self.running) {
+            Some(running) => self.now_at(running),
+            None => self.simulator_time(),
+        }
+    }
+
+    /// Reads `polled` or `running`, in which `WORLD` means that there is no such host.
+    fn load_host(slot: &AtomicU16) -> Option<HostId> {
+        let host = HostId(slot.load(Ordering::Relaxed));
+        (host != HostId::WORLD).then_some(host)
     }
 
     fn step_start(&self) -> TrueTime {

@@ -160,37 +160,49 @@ mod tests {
         Target(TargetRole::There.name().into())
     }
 
-    #[test]
-    fn fired_trigger_becomes_timed_fault() {
+    fn triggered_crash() -> Fault {
         let trigger = Trigger {
             event: TriggerEvent::LeaderElected,
             delay_ms: 20,
         };
-        let triggered = Fault {
+        Fault {
             when: Some(trigger),
             ..Fault::new(1000, Some(900), Crash { target: there() })
-        };
+        }
+    }
+
+    #[test]
+    fn description_includes_the_trigger() {
         assert_eq!(
-            triggered.to_string(),
+            triggered_crash().to_string(),
             "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
         );
+    }
 
+    #[test]
+    fn fired_trigger_becomes_timed_fault() {
+        let triggered = triggered_crash();
         let firing = TriggerFiring {
             at_ms: 1500,
             node: HostId(2),
         };
         let load_end_ms = 2000;
+
         let converted = to_timed_fault(&triggered, firing, &two_sites(), load_end_ms);
         let timed = Fault::new(1500, Some(load_end_ms - 1500), Crash { target: "n2".into() });
         assert_eq!(converted, timed, "the fault ends with the load");
+    }
 
-        // A fault that still has its trigger never fired, and is dropped. The others are sorted by their start.
+    #[test]
+    fn unfired_triggers_are_dropped_and_other_faults_are_sorted() {
+        let timed = Fault::new(1500, Some(500), Crash { target: "n2".into() });
         let early = Fault {
             at_ms: 100,
             ..timed.clone()
         };
+
         let (schedule, new_indices) = resolve_triggers(&FaultSchedule {
-            faults: vec![triggered, timed.clone(), early.clone()],
+            faults: vec![triggered_crash(), timed.clone(), early.clone()],
         });
         assert_eq!(schedule.faults, [early, timed]);
         assert_eq!(new_indices, [None, Some(1), Some(0)]);

@@ -224,16 +224,7 @@ impl TargetValidator<'_> {
         targets: &[Target],
         roles: RolePolicy,
     ) -> Result<HostSet, FieldValidationError> {
-        // A host has at most three names, such as `n1`, `east` and `east.nodes`.
-        let hosts = self.topology.host_names.len();
-        if targets.len() > 3 * hosts {
-            // The count in the message omits `world`.
-            return field_error(
-                field,
-                format!("{} names for {} hosts", targets.len(), hosts - 1),
-                "list each host once",
-            );
-        }
+        self.validate_target_count(field, targets)?;
 
         let mut set = HostSet::EMPTY;
         for target in targets {
@@ -263,6 +254,20 @@ impl TargetValidator<'_> {
         }
 
         Ok(set)
+    }
+
+    fn validate_target_count(&self, field: &'static str, targets: &[Target]) -> Result<(), FieldValidationError> {
+        // A host has at most three names, such as `n1`, `east` and `east.nodes`.
+        let hosts = self.topology.host_names.len();
+        if targets.len() > 3 * hosts {
+            // The count in the message omits `world`.
+            return field_error(
+                field,
+                format!("{} names for {} hosts", targets.len(), hosts - 1),
+                "list each host once",
+            );
+        }
+        Ok(())
     }
 }
 

@@ -224,31 +224,43 @@ impl Nemesis {
         let mut sampler = FaultParameterSampler::with_stream_name("join", topology, &self.ranges, seed);
 
         for index in 1..faults.len() {
-            let fault = &faults[index];
             let is_chosen = sampler.percent_chance(self.correlated_percent);
-            if !is_chosen || fault.kind.target().is_none() {
+            if !is_chosen || faults[index].kind.target().is_none() {
                 continue;
             }
 
-            // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
-            let follows_first = sampler.one_in(2) && !disables_node(fault);
-            let other_index = if follows_first {
-                0
-            } else {
-                sampler.uniform_between(0, faults.len() as u64 - 1) as usize
-            };
-            if other_index == index {
-                continue;
-            }
-
-            let Some(correlated) = self.move_near(fault, &faults[other_index], &mut sampler) else {
-                continue;
-            };
-            let disturbs_first = other_index == 0 && disables_node(&correlated);
-            if !disturbs_first && keeps_majority_up(all_except(faults, index), &correlated, topology) {
+            if let Some(correlated) = self.move_near_random_fault(faults, index, &mut sampler)
+                && keeps_majority_up(all_except(faults, index), &correlated, topology)
+            {
                 faults[index] = correlated;
             }
         }
+    }
+
+    /// Returns the fault at `index`, moved near a randomly chosen one. Returns `None` if the choice is that same fault,
+    /// if the move fails, or if the result would disable a node near the first fault.
+    fn move_near_random_fault(
+        &self,
+        faults: &[Fault],
+        index: usize,
+        sampler: &mut FaultParameterSampler,
+    ) -> Option<Fault> {
+        let fault = &faults[index];
+
+        // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
+        let follows_first = sampler.one_in(2) && !disables_node(fault);
+        let other_index = if follows_first {
+            0
+        } else {
+            sampler.uniform_between(0, faults.len() as u64 - 1) as usize
+        };
+        if other_index == index {
+            return None;
+        }
+
+        let moved = self.move_near(fault, &faults[other_index], sampler)?;
+        let disturbs_first = other_index == 0 && disables_node(&moved);
+        if disturbs_first { None } else { Some(moved) }
     }
 
     /// Returns a copy of `fault` that has the target of `other`, and starts during or just before it. Returns `None` if
@@ -371,14 +383,14 @@ impl Nemesis {
             faults.push(opening);
         }
 
-        for kind in required {
-            let kind = sample_required_kind(kind, &mut sampler);
+        for kind_id in required {
+            let kind = sample_required_kind(kind_id, &mut sampler);
             let fault = self.place(kind, earliest_ms, self.min_required_ms(), &faults, &mut sampler);
             faults.push(fault);
         }
 
-        for kind in others {
-            let kind = FaultKind::sample(kind, &mut sampler);
+        for kind_id in others {
+            let kind = FaultKind::sample(kind_id, &mut sampler);
             let fault = self.place(kind, earliest_ms, self.min_ms, &faults, &mut sampler);
             faults.push(fault);
         }
@@ -587,19 +599,23 @@ mod tests {
         assert_eq!(most_down, 2, "two of five nodes may be down, and sometimes are");
     }
 
-    #[test]
-    fn power_losses_wait_for_a_seek_if_a_majority_stays_up() {
+    fn crashes_and_twice_as_many_power_losses() -> Nemesis {
         let kinds = [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::PowerLoss].to_vec();
-        let nemesis = Nemesis { kinds, ..chaos() };
+        Nemesis { kinds, ..chaos() }
+    }
+
+    #[test]
+    fn kind_that_is_listed_twice_is_enabled_twice() {
+        let nemesis = crashes_and_twice_as_many_power_losses();
         assert_eq!(
             nemesis.enabled_kinds(&two_sites()),
             [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::PowerLoss],
-            "a kind that is listed twice is chosen twice"
         );
+    }
 
-        // A power loss that waits for a seek is extended beyond `max_ms` where that leaves a majority up.
-        let mut waiting = 0;
-        let mut extended = 0;
+    #[test]
+    fn power_losses_leave_a_majority_up() {
+        let nemesis = crashes_and_twice_as_many_power_losses();
         for seed in 0..100 {
             let faults = nemesis.generate(&two_sites(), seed);
             for fault in &faults {
@@ -608,19 +624,26 @@ mod tests {
                     max_concurrent(others, fault) <= 2,
                     "at most two of five nodes may be down"
                 );
+            }
+        }
+    }
 
-                if let FaultKind::PowerLoss(loss) = &fault.kind
-                    && loss.from_seek
-                {
-                    assert!(loss.torn);
-                    waiting += 1;
-                    if fault.for_ms > Some(nemesis.max_ms) {
-                        extended += 1;
-                    }
-                }
+    #[test]
+    fn power_losses_that_wait_for_a_seek_are_torn_and_often_extended() {
+        let nemesis = crashes_and_twice_as_many_power_losses();
+
+        let mut durations_ms = Vec::new();
+        for fault in (0..100).flat_map(|seed| nemesis.generate(&two_sites(), seed)) {
+            if let FaultKind::PowerLoss(loss) = &fault.kind
+                && loss.from_seek
+            {
+                assert!(loss.torn);
+                durations_ms.push(fault.for_ms.unwrap());
             }
         }
 
+        let waiting = durations_ms.len();
+        let extended = durations_ms.iter().filter(|&&ms| ms > nemesis.max_ms).count();
         assert!(waiting > 50, "{waiting}");
         assert!(extended * 3 > waiting, "{extended} of {waiting}");
     }
@@ -629,7 +652,6 @@ mod tests {
     fn eight_faults_include_required_kinds_for_every_seed() {
         let nemesis = Nemesis { faults: 8, ..chaos() };
         let leader = FaultParameterSampler::leader_target();
-        let mut seen: BTreeMap<FaultKindId, usize> = BTreeMap::new();
 
         for seed in 0..1000 {
             let faults = nemesis.generate(&two_sites(), seed);
@@ -639,14 +661,31 @@ mod tests {
             assert!(count(&FaultKind::is_one_way_partition) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
+        }
+    }
 
-            // The first fault targets the leader, is long, starts early and overlaps no other fault.
+    #[test]
+    fn first_fault_targets_the_leader_and_is_long_early_and_alone() {
+        let nemesis = Nemesis { faults: 8, ..chaos() };
+        let leader = FaultParameterSampler::leader_target();
+
+        for seed in 0..1000 {
+            let faults = nemesis.generate(&two_sites(), seed);
+
             assert!(faults[0].kind.role_targets().contains(&&leader));
             assert!(faults[0].for_ms >= Some(u64::midpoint(nemesis.min_ms, nemesis.max_ms)));
             assert!(faults[0].at_ms <= nemesis.start_ms + 1000);
             assert!(faults[1].at_ms >= faults[0].end_ms().unwrap());
+        }
+    }
 
-            for fault in &faults {
+    #[test]
+    fn no_default_kind_is_rare() {
+        let nemesis = Nemesis { faults: 8, ..chaos() };
+
+        let mut seen: BTreeMap<FaultKindId, usize> = BTreeMap::new();
+        for seed in 0..1000 {
+            for fault in nemesis.generate(&two_sites(), seed) {
                 *seen.entry(fault.kind.id()).or_default() += 1;
             }
         }

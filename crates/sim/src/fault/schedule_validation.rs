@@ -81,22 +81,27 @@ fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidatio
         );
     }
 
-    match fault.end_ms() {
-        Some(_) if fault.for_ms == Some(0) => field_error(
+    if fault.for_ms == Some(0) {
+        return field_error(
             "for_ms",
             "the duration is zero",
             "allowed: 1 or more; omit the field for a fault that lasts until the end of the run",
-        ),
-        Some(end) if end > duration_ms => field_error(
+        );
+    }
+
+    if let Some(end) = fault.end_ms()
+        && end > duration_ms
+    {
+        return field_error(
             "for_ms",
             format!("the fault ends at {end} ms, after the run ends at {duration_ms} ms"),
             format!(
                 "allowed: up to {}; omit the field for a fault that lasts until the end of the run",
                 duration_ms - fault.at_ms
             ),
-        ),
-        _ => Ok(()),
+        );
     }
+    Ok(())
 }
 
 #[cfg(test)]

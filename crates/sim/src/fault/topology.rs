@@ -171,8 +171,8 @@ impl Topology {
             sites: Vec::new(),
         };
 
-        let mut client_flags = Vec::new();
-        for spec in specs {
+        let specs: Vec<SiteSpec> = specs.into_iter().collect();
+        for spec in &specs {
             let mut nodes = Vec::new();
             for _ in 0..spec.nodes {
                 topology.node_count += 1;
@@ -181,17 +181,16 @@ impl Topology {
             }
 
             topology.sites.push(SiteHosts {
-                name: spec.name,
+                name: spec.name.clone(),
                 nodes,
                 client_host: None,
                 is_witness: spec.is_witness,
             });
-            client_flags.push(spec.has_clients);
         }
 
         // Client hosts are numbered after all nodes.
-        for (site, has_clients) in topology.sites.iter_mut().zip(client_flags) {
-            if has_clients {
+        for (site, spec) in topology.sites.iter_mut().zip(&specs) {
+            if spec.has_clients {
                 site.client_host = Some(HostId(topology.host_names.len() as u16));
                 topology.host_names.push(format!("{}.clients", site.name));
             }

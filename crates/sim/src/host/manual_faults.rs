@@ -35,20 +35,7 @@ impl SimState {
     /// fault's roles matches a host. Faults that change no lasting state act here.
     fn record_fault_start(&self, fault: u32) -> RoleHolders {
         let kind = self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.clone());
-        let holders: Option<Vec<HostId>> = kind.roles().map(|role| self.role_holder(role)).collect();
-        let holders = holders.unwrap_or_default();
-
-        let resolved = holders.first().copied();
-        let mut role_holders = RoleHolders::from(resolved);
-        self.recorder()
-            .record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
-
-        // If a fault targets both roles, the leader comes first.
-        if let Some(&follower) = holders.get(1) {
-            role_holders.follower = Some(follower);
-            self.recorder()
-                .record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
-        }
+        let role_holders = self.resolve_and_record_roles(fault, &kind);
 
         let nodes = self.with_resolver(role_holders, |resolver| kind.effect(resolver).nodes());
         for node in nodes.iter() {
@@ -56,6 +43,27 @@ impl SimState {
         }
 
         role_holders
+    }
+
+    /// Records the start of a fault with the nodes that hold its roles, and returns those nodes.
+    fn resolve_and_record_roles(&self, fault: u32, kind: &FaultKind) -> RoleHolders {
+        let holders: Option<Vec<HostId>> = kind.roles().map(|role| self.role_holder(role)).collect();
+        let holders = holders.unwrap_or_default();
+
+        let resolved = holders.first().copied();
+        self.recorder()
+            .record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
+
+        // A fault with only one role has its holder in the event above.
+        let [leader, follower, ..] = holders[..] else {
+            return RoleHolders::from(resolved);
+        };
+        self.recorder()
+            .record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
+        RoleHolders {
+            leader: Some(leader),
+            follower: Some(follower),
+        }
     }
 
     fn with_resolver<T>(&self, role_holders: RoleHolders, f: impl FnOnce(&TargetResolver) -> T) -> T {

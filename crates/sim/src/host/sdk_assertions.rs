@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_false_always_or_a_reached_unreachable_fails() {
+    fn false_always_and_reached_unreachable_fail() {
         // `read` takes the type, the flags and the JSON condition of an assertion with the message `m`. Only a required
         // assertion has a coverage count. As in Python, `[]`, `0` and `null` are false.
         let failing = [
@@ -186,7 +186,11 @@ mod tests {
             assert!(assertions.failure.is_some(), "{assertions:?}");
             assert_eq!(assertions.coverage.get("m").copied(), coverage);
         }
+    }
 
+    #[test]
+    fn other_evaluations_pass() {
+        // Each row has the result of reading an assertion with the message `m`, and its expected coverage count.
         let passing = [
             (read("always", REQUIRED_AND_HIT, "\"text\""), Some(1)),
             (read("always", REQUIRED_AND_ANNOUNCED, "false"), Some(0)),
@@ -200,7 +204,10 @@ mod tests {
             assert_eq!(assertions.failure, None);
             assert_eq!(assertions.coverage.get("m").copied(), coverage);
         }
+    }
 
+    #[test]
+    fn failure_names_the_host_location_and_details() {
         let failure = read("always", REQUIRED_AND_HIT, "null").unwrap().failure.unwrap();
         assert_eq!(failure.message, r#"`m` is false on n2, at a.py:3: {"x":null}"#);
     }

@@ -245,30 +245,29 @@ impl<M: Clone> DirectedLink<M> {
         decision: &DeliveryDecision,
         jitter: Duration,
     ) -> Vec<LinkEffect<M>> {
-        let mut delay = decision.delay;
-        let mut duplicate_delay = decision.duplicate;
-
-        // The sender's kernel retransmits a lost segment, and the receiver's kernel discards a duplicate.
-        if policy.is_segment() {
-            if decision.lost {
-                delay += RETRANSMISSION_TIMEOUT;
-            }
-            duplicate_delay = None;
-        } else if decision.lost {
+        // The sender's kernel retransmits a lost segment. Other lost messages are gone.
+        if decision.lost && !policy.is_segment() {
             return vec![LinkEffect::Lost(message, DropReason::Loss)];
         }
-
         if let Some(connection_id) = policy.frame_connection()
             && !self.accepts_frames(connection_id)
         {
             return vec![LinkEffect::Lost(message, DropReason::Connection)];
         }
 
+        let delay = if decision.lost {
+            decision.delay + RETRANSMISSION_TIMEOUT
+        } else {
+            decision.delay
+        };
         let mut effects = Vec::new();
         if !delay.is_zero() {
             effects.push(LinkEffect::Delayed(message.clone(), delay));
         }
-        if let Some(duplicate_delay) = duplicate_delay {
+        // The receiver's kernel discards a duplicate segment.
+        if !policy.is_segment()
+            && let Some(duplicate_delay) = decision.duplicate
+        {
             effects.push(LinkEffect::Duplicated(message.clone(), duplicate_delay));
             let copy = self.new_copy(now, message.clone(), policy, jitter);
             self.departing.insert(now + duplicate_delay, copy);
@@ -333,15 +332,18 @@ impl<M: Clone> DirectedLink<M> {
             return;
         }
 
-        let has_lost_connection = match connection {
-            Some(connection) => connection.broken,
-            None => connection_id.is_some(),
-        };
-        if has_lost_connection {
+        let is_closed = connection_id.is_some() && connection.is_none();
+        let is_broken = connection.is_some_and(|connection| connection.broken);
+        if is_closed || is_broken {
             self.drop_copy(copy, DropReason::Connection, effects);
             return;
         }
 
+        self.enqueue_copy(at, copy, effects);
+    }
+
+    /// Puts a copy that departs at `at`, and is not dropped, into the queue for its policy and the status of the link.
+    fn enqueue_copy(&mut self, at: TrueTime, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
         match self.state.status() {
             LinkStatus::Partitioned if copy.policy.is_external() => self.outbound.insert(at, copy),
             LinkStatus::Partitioned | LinkStatus::Held => self.block_copy(copy, effects),

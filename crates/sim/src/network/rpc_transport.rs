@@ -38,6 +38,13 @@ type RequestSender = mpsc::UnboundedSender<QueuedRequest>;
 /// The channel through which a waiting call gets its result.
 type ResultSender = oneshot::Sender<Result<Vec<u8>, RpcError>>;
 
+/// Whether a call may use the connection to a peer.
+enum Admission {
+    Admitted,
+    /// The call came during the backoff between connection attempts.
+    Refused,
+}
+
 /// A request that is waiting to be handled.
 enum QueuedRequest {
     /// A request from another host.
@@ -342,7 +349,10 @@ impl Peer {
         let refused_caller = if sent.decision.lost {
             None
         } else {
-            self.admit_call(&mut state, connection, request.call)
+            match self.admit_call(&mut state, connection, request.call) {
+                Admission::Admitted => None,
+                Admission::Refused => state.waiting.remove(&request.call),
+            }
         };
         drop(state);
 
@@ -356,20 +366,13 @@ impl Peer {
     }
 
     /// Admits `call`: unless the connection is open, queues the call for it, and starts to connect if necessary.
-    ///
-    /// Returns `None` if the call is admitted. During a backoff it is refused, and the channel to its caller is returned.
-    fn admit_call(
-        self: &Arc<Peer>,
-        state: &mut PeerState,
-        connection: ConnectionId,
-        call: u64,
-    ) -> Option<ResultSender> {
+    fn admit_call(self: &Arc<Peer>, state: &mut PeerState, connection: ConnectionId, call: u64) -> Admission {
         match &mut state.connection {
             Connection::Open(_) => {}
             Connection::Opening(_, calls) => calls.push(call),
             Connection::None => {
                 if self.network.context.recorder().now() < state.backoff_until {
-                    return state.waiting.remove(&call);
+                    return Admission::Refused;
                 }
 
                 state.connection = Connection::Opening(connection, vec![call]);
@@ -378,7 +381,7 @@ impl Peer {
             }
         }
 
-        None
+        Admission::Admitted
     }
 
     async fn connect(self: Arc<Peer>, connection_id: ConnectionId) {

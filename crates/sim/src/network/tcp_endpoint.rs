@@ -141,7 +141,7 @@ pub(crate) struct Endpoint {
     /// The time since which nothing of `unsent` could be sent.
     pub waiting_since: TrueTime,
     pub is_write_shut_down: bool,
-    pub has_sent_end: bool,
+    pub has_sent_fin: bool,
     pub sent_segments: u64,
     pub last_segment: LastSegment,
     pub stall: Option<Stall>,
@@ -155,7 +155,7 @@ pub(crate) struct Endpoint {
     pub first_missing: u64,
     /// The number of bytes that the peer has sent and that have not been read.
     pub window_used: usize,
-    pub has_received_end: bool,
+    pub has_received_fin: bool,
     pub is_read_shut_down: bool,
     /// The number of segments that precede a reset which has arrived.
     pub reset_after: Option<u64>,
@@ -196,7 +196,7 @@ impl Endpoint {
 
     /// Returns whether no more data will arrive.
     pub(crate) fn is_at_end(&self) -> bool {
-        self.has_received_end || self.is_read_shut_down || self.state == EndpointState::Closed
+        self.has_received_fin || self.is_read_shut_down || self.state == EndpointState::Closed
     }
 
     /// Returns whether no more data can be written.
@@ -206,7 +206,7 @@ impl Endpoint {
 
     /// Checks that a read would return data or the end of the stream. An error of the connection is returned only once.
     pub(crate) fn check_readable(&mut self) -> Result<(), ErrorKind> {
-        if self.has_data() || self.has_received_end {
+        if self.has_data() || self.has_received_fin {
             return Ok(());
         }
 
@@ -230,7 +230,7 @@ impl Endpoint {
     pub(crate) fn is_finished(&self) -> bool {
         match self.state {
             EndpointState::Open => false,
-            EndpointState::Orphaned(_) => self.has_sent_end && self.stall.is_none(),
+            EndpointState::Orphaned(_) => self.has_sent_fin && self.stall.is_none(),
             EndpointState::Closed => true,
         }
     }
@@ -247,7 +247,7 @@ impl Endpoint {
         self.received.insert(number, segment);
 
         while let Some(segment) = self.received.get(&self.first_missing) {
-            self.has_received_end |= segment.bytes.is_empty();
+            self.has_received_fin |= segment.bytes.is_empty();
             self.first_missing += 1;
         }
 
@@ -269,9 +269,9 @@ impl Endpoint {
         let mut stopped_at_split = false;
 
         for segment in self.readable() {
-            // An empty segment is the end of the stream, which takes a read of its own.
-            let is_end_after_data = total > 0 && segment.bytes.is_empty();
-            if total == max_bytes || is_end_after_data {
+            // An empty segment is a FIN, which takes a read of its own.
+            let is_fin_after_data = total > 0 && segment.bytes.is_empty();
+            if total == max_bytes || is_fin_after_data {
                 break;
             }
             if let Some(meta) = segment.meta.take() {
@@ -298,15 +298,19 @@ impl Endpoint {
         if mode == ReadMode::Consume {
             self.window_used -= total;
         }
-        while let Some(first) = self.received.first_entry()
-            && first.get().is_consumed()
-        {
-            first.remove();
-        }
+        self.remove_consumed_segments();
 
         // An edge-triggered reader takes a short read to mean that nothing is left.
         if stopped_at_split {
             self.wake_reader();
+        }
+    }
+
+    fn remove_consumed_segments(&mut self) {
+        while let Some(first) = self.received.first_entry()
+            && first.get().is_consumed()
+        {
+            first.remove();
         }
     }
 

@@ -278,7 +278,7 @@ impl Tcp<'_> {
 
     /// Ends the connection as a reset from the peer does.
     pub(crate) fn accept_reset(&mut self) {
-        let error = if self.end().has_received_end {
+        let error = if self.end().has_received_fin {
             ErrorKind::BrokenPipe
         } else {
             ErrorKind::ConnectionReset
@@ -300,7 +300,7 @@ impl Tcp<'_> {
 
         let port = (end.host, end.port);
         let has_data_in_flight_from_peer = end.window_used > 0;
-        let closes_first = !end.has_received_end;
+        let closes_first = !end.has_received_fin;
 
         end.state = EndpointState::Orphaned(now);
         end.is_write_shut_down = true;
@@ -368,10 +368,7 @@ impl Tcp<'_> {
             stall.next_retry = next_retransmission(stall.since, now + Duration::from_nanos(1));
         }
 
-        // Timers run before the faults of the same instant change, so a retransmission can be tried twice.
-        let retries_now = stall.last_retry == Some(now);
-        // Packets that were only held arrive as soon as the path opens. Lost ones need a retransmission.
-        let gets_through = path.is_open && (retries_now || !stall.has_losses);
+        let gets_through = path.is_open && is_in_transit(stall, now);
         if gets_through {
             let content = PacketContent::from_length(stall.bytes);
             end.stall = None;
@@ -381,18 +378,14 @@ impl Tcp<'_> {
             return None;
         }
 
-        let timeout = match end.options.user_timeout {
-            Some(timeout) => timeout,
-            None if end.state == EndpointState::Open => RETRY_LIMIT,
-            None => ORPHAN_RETRY_LIMIT,
-        };
-        let limit = stall.since + timeout;
+        let next_retry = stall.next_retry;
+        let limit = stall.since + retransmission_limit(end);
         if now >= limit {
             self.fail(Some(ErrorKind::TimedOut));
             return None;
         }
 
-        Some(stall.next_retry.min(limit))
+        Some(next_retry.min(limit))
     }
 
     /// Probes an idle connection, as `tcp_keepalive_timer` does in Linux. Returns the time of the next probe.
@@ -426,59 +419,38 @@ impl Tcp<'_> {
 
     /// Decides whether to send a segment now, within the congestion window and the peer's receive window.
     fn next_send_action(&mut self, path: Path) -> SendAction {
-        let now = self.now;
-        let (end, peer) = self.connection.ends(self.side);
+        let (sender, receiver) = self.connection.ends(self.side);
 
-        let must_send_end = end.is_write_shut_down && !end.has_sent_end;
-        let has_work = !end.unsent.is_empty() || must_send_end;
-        if end.state == EndpointState::Closed || !has_work {
+        let must_send_fin = sender.is_write_shut_down && !sender.has_sent_fin;
+        let has_work = !sender.unsent.is_empty() || must_send_fin;
+        if sender.state == EndpointState::Closed || !has_work {
             return SendAction::Wait;
         }
-        let mut length = end.unsent.len().min(MAX_SEGMENT_BYTES);
 
-        // During a stall, the congestion window limits the length. A link that is not open needs no limit, because it
-        // keeps the segments until their retransmission.
-        if path.is_link_open
-            && let Some(stall) = &end.stall
-        {
-            let room = congestion_window_room(stall, now);
-            if room == 0 {
-                return SendAction::Wait;
-            }
-            length = length.min(room);
+        let congestion_limit = max_segment_length(sender, path, self.now);
+        if congestion_limit == 0 {
+            return SendAction::Wait;
         }
 
-        // The receive window limits it too, unless the peer will never read and so responds to anything with a reset.
-        if peer.state == EndpointState::Open && length > 0 {
-            let capacity = peer.options.receive_buffer_bytes.max(1);
-            let window = capacity.saturating_sub(peer.window_used);
-            let is_window_closed = window < length.min(PACKET_BYTES) && peer.window_used > 0;
-            if is_window_closed {
-                return match end.options.user_timeout {
-                    Some(timeout) => SendAction::WaitUntil(end.waiting_since + timeout),
-                    None => SendAction::Wait,
-                };
-            }
-            length = length.min(window);
-        }
+        let wanted = sender.unsent.len().min(congestion_limit);
+        let Some(length) = fit_into_receive_window(receiver, wanted) else {
+            return match sender.options.user_timeout {
+                Some(timeout) => SendAction::WaitUntil(sender.waiting_since + timeout),
+                None => SendAction::Wait,
+            };
+        };
 
-        let sends_at_once = end.unsent.len() >= PACKET_BYTES || end.is_write_shut_down;
+        let sends_at_once = sender.unsent.len() >= PACKET_BYTES || sender.is_write_shut_down;
         if sends_at_once {
             return SendAction::Send(length);
         }
-        small_segment_action(end, length, now)
+        small_segment_action(sender, length, self.now)
     }
 
-    /// Sends the first `length` unsent bytes, or the end of the stream if `length` is 0.
+    /// Sends the first `length` unsent bytes, or a FIN if `length` is 0.
     fn send_segment(&mut self, length: usize, path: Path) {
         let now = self.now;
-        let end = self.end();
-        let bytes = end.unsent.drain(..length).collect();
-        let payload = Payload::Segment(end.sent_segments, bytes);
-        end.sent_segments += 1;
-        end.has_sent_end = length == 0;
-        end.waiting_since = now;
-
+        let payload = take_segment(self.end(), length, now);
         let delay = self.transmit(payload, Tracing::Traced);
         self.update_acknowledgement_delays();
 
@@ -487,11 +459,7 @@ impl Tcp<'_> {
 
         // Acknowledgements are not sent as messages, so compute when this segment's would return.
         let arrives_at = now + delay + path.one_way;
-        let mut acknowledged_at = now + delay + path.round_trip;
-        let is_single_packet = (1..=PACKET_BYTES).contains(&length);
-        if peer.delays_acknowledgements && is_single_packet {
-            acknowledged_at += ACKNOWLEDGEMENT_DELAY;
-        }
+        let acknowledged_at = now + delay + path.round_trip + acknowledgement_delay(peer, length);
         end.last_segment = LastSegment {
             bytes: length,
             sent_at: now,
@@ -591,6 +559,70 @@ impl Tcp<'_> {
             side: self.side,
         });
     }
+}
+
+/// Returns whether the data of `stall` would reach the peer if the path were open at `now`. Packets that were only held
+/// arrive at once. Lost ones need a retransmission.
+fn is_in_transit(stall: &Stall, now: TrueTime) -> bool {
+    // Timers run before the faults of the same instant change, so a retransmission can be tried twice.
+    let retries_now = stall.last_retry == Some(now);
+    retries_now || !stall.has_losses
+}
+
+/// Returns how long `sender` retransmits before it gives up.
+fn retransmission_limit(sender: &Endpoint) -> Duration {
+    match sender.options.user_timeout {
+        Some(timeout) => timeout,
+        None if sender.state == EndpointState::Open => RETRY_LIMIT,
+        None => ORPHAN_RETRY_LIMIT,
+    }
+}
+
+/// Removes the first `length` unsent bytes, and returns them as the next segment. An empty segment is a FIN.
+fn take_segment(sender: &mut Endpoint, length: usize, now: TrueTime) -> Payload {
+    let bytes = sender.unsent.drain(..length).collect();
+    let segment = Payload::Segment(sender.sent_segments, bytes);
+
+    sender.sent_segments += 1;
+    sender.has_sent_fin = length == 0;
+    sender.waiting_since = now;
+    segment
+}
+
+/// Returns how long `receiver` waits before it acknowledges a segment of `length` bytes.
+fn acknowledgement_delay(receiver: &Endpoint, length: usize) -> Duration {
+    let is_single_packet = (1..=PACKET_BYTES).contains(&length);
+    if receiver.delays_acknowledgements && is_single_packet {
+        ACKNOWLEDGEMENT_DELAY
+    } else {
+        Duration::ZERO
+    }
+}
+
+/// Returns the longest segment that `sender` may send. The congestion window limits it only during a stall. A link that
+/// is not open needs no limit, because it keeps the segments until their retransmission.
+fn max_segment_length(sender: &Endpoint, path: Path, now: TrueTime) -> usize {
+    match &sender.stall {
+        Some(stall) if path.is_link_open => congestion_window_room(stall, now).min(MAX_SEGMENT_BYTES),
+        _ => MAX_SEGMENT_BYTES,
+    }
+}
+
+/// Returns how many of the `wanted` bytes may be sent to `receiver`, or `None` if the sender must wait for it to read.
+fn fit_into_receive_window(receiver: &Endpoint, wanted: usize) -> Option<usize> {
+    // Such a receiver will never read, and responds to any data with a reset.
+    if receiver.state != EndpointState::Open {
+        return Some(wanted);
+    }
+
+    let capacity = receiver.options.receive_buffer_bytes.max(1);
+    let window = capacity.saturating_sub(receiver.window_used);
+    let fits_first_packet = window >= wanted.min(PACKET_BYTES);
+    let can_grow = receiver.window_used > 0;
+    if !fits_first_packet && can_grow {
+        return None;
+    }
+    Some(wanted.min(window))
 }
 
 /// Returns the number of bytes that a stalled sender may still send.

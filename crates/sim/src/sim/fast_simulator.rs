@@ -211,19 +211,9 @@ async fn event_loop<W: SimWorkload>(
             }
         }
 
-        loop {
-            while executor.poll_ready_hosts(&mut order) {}
-
-            // A process that panicked or lost power crashes within the same instant.
-            let has_updates = controller.sim_state.processes().take_has_updates();
-            if !has_updates {
-                break;
-            }
-
-            let has_ended = controller.continue_instant(&mut executor, now);
-            if has_ended {
-                return Poll::Ready(());
-            }
+        let has_ended = run_until_idle(&mut executor, &mut controller, &mut order, now);
+        if has_ended {
+            return Poll::Ready(());
         }
 
         // Sleep until the controller's next wakeup, or until a host becomes ready and calls `executor_waker`.
@@ -239,4 +229,27 @@ async fn event_loop<W: SimWorkload>(
         Poll::Pending
     })
     .await;
+}
+
+/// Polls the hosts until none has anything left to do at `now`. Returns whether the run has ended.
+fn run_until_idle<W: SimWorkload>(
+    executor: &mut SharedRuntimeExecutor<W>,
+    controller: &mut RunController<W>,
+    order: &mut RngStream,
+    now: TrueTime,
+) -> bool {
+    loop {
+        while executor.poll_ready_hosts(order) {}
+
+        // A process that panicked or lost power crashes within the same instant.
+        let has_updates = controller.sim_state.processes().take_has_updates();
+        if !has_updates {
+            return false;
+        }
+
+        let has_ended = controller.continue_instant(executor, now);
+        if has_ended {
+            return true;
+        }
+    }
 }

@@ -366,19 +366,22 @@ impl FaultInjector {
             }
         }
 
-        if new.is_down() {
-            // Detach the disk first, so that writes from the process's destructors do not reach it.
-            self.disconnect_disk(host, new, torn);
-            if !old.is_down() {
+        match (old.is_down(), new.is_down()) {
+            (false, true) => {
+                // Detach the disk first, so that writes from the process's destructors do not reach it.
+                self.disconnect_disk(host, new, torn);
                 self.crash(processes, host);
             }
-        } else if old.is_down() {
-            self.start(processes, host);
-        } else if old == Stopping {
-            // A process that has not shut down by the end of its `stop` fault is killed.
-            host.detach_disk();
-            self.crash(processes, host);
-            self.start(processes, host);
+            // A node that is already down can still lose power.
+            (true, true) => self.disconnect_disk(host, new, torn),
+            (true, false) => self.start(processes, host),
+            (false, false) if old == Stopping => {
+                // A process that has not shut down by the end of its `stop` fault is killed.
+                host.detach_disk();
+                self.crash(processes, host);
+                self.start(processes, host);
+            }
+            (false, false) => {}
         }
 
         match new {

@@ -2,7 +2,7 @@
 //!
 //! A pattern observes only what any service reveals: messages, responses to clients, and roles if it reports them.
 
-use crate::fault::kinds::Crash;
+use crate::fault::kinds::{Crash, FaultKindId};
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::{Fault, FaultKind, Origin, Target};
 use crate::fault::timeline::{FaultTransition, TransitionKind};
@@ -90,14 +90,13 @@ impl PatternContext {
     /// as are those for which the schedule has no room.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
         let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.contains(&kind.id());
+        let excludes_power_loss = self.schedule.excluded_kinds.contains(&FaultKindId::PowerLoss);
         let start = self.now.get();
 
-        let mut kind = kind.into();
-        if is_excluded(&kind)
-            && let FaultKind::PowerLoss(loss) = kind
-        {
-            kind = FaultKind::Crash(Crash { target: loss.target });
-        }
+        let kind: FaultKind = match kind.into() {
+            FaultKind::PowerLoss(loss) if excludes_power_loss => FaultKind::Crash(Crash { target: loss.target }),
+            requested => requested,
+        };
         if is_excluded(&kind) || self.is_schedule_full() {
             return FaultGuard {
                 context: self,

@@ -77,6 +77,15 @@ pub(super) async fn run(
     };
 }
 
+/// How long a new leader works before it is isolated.
+#[derive(Clone, Copy)]
+enum Tenure {
+    Zero,
+    UntilFirstWrite,
+    RoundTrips,
+    SeveralWrites,
+}
+
 struct Steps<'a, 'b> {
     context: &'a PatternContext,
     /// The leader at the start of the pattern.
@@ -151,15 +160,6 @@ impl Steps<'_, '_> {
     /// Exposes mistakes in comparing, repairing and committing logs that diverge, and reads by a leader that has not
     /// yet committed an entry.
     async fn leader_churn(&mut self) -> Option<()> {
-        /// How long a new leader works before it is isolated.
-        #[derive(Clone, Copy)]
-        enum Tenure {
-            Zero,
-            UntilFirstWrite,
-            RoundTrips,
-            SeveralWrites,
-        }
-
         let mut leader = self.leader;
         let mut _isolation = self.isolate(leader);
 
@@ -175,24 +175,14 @@ impl Steps<'_, '_> {
             let old = leader;
             leader = self.context.wait_for_new_leader(old).await?;
 
-            let tenure = match self.sampler.uniform_between(1, 4) {
-                // The longer log must replace several acknowledged writes, because the first are retries of its own.
-                _ if has_longer_log && round == 0 => Tenure::SeveralWrites,
-                1 => Tenure::Zero,
-                2 | 3 if self.context.has_roles() => Tenure::UntilFirstWrite,
-                _ => Tenure::RoundTrips,
+            let sampled_tenure = self.sample_tenure();
+            // The longer log must replace several acknowledged writes, because the first are retries of its own.
+            let tenure = if has_longer_log && round == 0 {
+                Tenure::SeveralWrites
+            } else {
+                sampled_tenure
             };
-            match tenure {
-                Tenure::Zero => {}
-                Tenure::UntilFirstWrite => {
-                    self.context.wait_for_write_ack(Some(old)).await;
-                }
-                Tenure::RoundTrips => self.sleep_scaled(ROUND_TRIPS_MS).await,
-                Tenure::SeveralWrites => {
-                    self.context.wait_for_write_ack(Some(old)).await;
-                    self.sleep_scaled([MAX_ROUND_TRIPS_MS, MAX_OBSERVATION_MS / 2]).await;
-                }
-            }
+            self.wait_for_tenure(tenure, old).await;
 
             // The assignment also ends the isolation of the previous leader.
             _isolation = self.isolate(leader);
@@ -200,6 +190,29 @@ impl Steps<'_, '_> {
 
         self.context.wait_for_new_leader(leader).await?;
         Some(())
+    }
+
+    fn sample_tenure(&mut self) -> Tenure {
+        match self.sampler.uniform_between(1, 4) {
+            1 => Tenure::Zero,
+            2 | 3 if self.context.has_roles() => Tenure::UntilFirstWrite,
+            _ => Tenure::RoundTrips,
+        }
+    }
+
+    /// Lets the successor of the leader `old` work for `tenure`.
+    async fn wait_for_tenure(&mut self, tenure: Tenure, old: HostId) {
+        match tenure {
+            Tenure::Zero => {}
+            Tenure::UntilFirstWrite => {
+                self.context.wait_for_write_ack(Some(old)).await;
+            }
+            Tenure::RoundTrips => self.sleep_scaled(ROUND_TRIPS_MS).await,
+            Tenure::SeveralWrites => {
+                self.context.wait_for_write_ack(Some(old)).await;
+                self.sleep_scaled([MAX_ROUND_TRIPS_MS, MAX_OBSERVATION_MS / 2]).await;
+            }
+        }
     }
 
     /// Exposes the election of a node that lacks committed writes.
@@ -255,7 +268,7 @@ impl Steps<'_, '_> {
         let reorder_ms = self
             .sampler
             .uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
-        let chaos = MessageChaos {
+        let reordering = MessageChaos {
             reorder_ppm: 100_000,
             reorder_ms,
             ..MessageChaos::NONE
@@ -265,20 +278,20 @@ impl Steps<'_, '_> {
             from: Vec::new(),
             to: Vec::new(),
             kinds: Vec::new(),
-            chaos,
+            chaos: reordering,
         });
 
         // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
         let all_nodes = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
-        let chaos = MessageChaos {
+        let reordering_and_duplication = MessageChaos {
             duplicate_ppm: 200_000,
-            ..chaos
+            ..reordering
         };
         let _duplicates = self.context.inject(Messages {
             from: all_nodes,
             to: Vec::new(),
             kinds: Vec::new(),
-            chaos,
+            chaos: reordering_and_duplication,
         });
 
         self.sleep([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;

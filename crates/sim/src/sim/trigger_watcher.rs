@@ -55,6 +55,22 @@ impl PendingTrigger {
         Duration::from_millis(self.trigger.delay_ms)
     }
 
+    /// Consumes the trigger event if its fault is due, and returns that fault with its node and start time.
+    fn take_due_fault(&mut self, now: ScenarioTime, topology: &Topology, workload_end: ScenarioTime) -> Option<Fault> {
+        let due = self.due.take_if(|due| due.at <= now)?;
+        let firing = TriggerFiring {
+            at_ms: now.as_millis(),
+            node: due.node,
+        };
+        let duration_ms = workload_end.as_millis();
+        let fault = executed_schedule::to_timed_fault(&self.spec, firing, topology, duration_ms);
+
+        // The fault may be invalid for this node, such as a one-way partition from n1 to n1. In that case, wait for
+        // another event.
+        validate_schedule(std::slice::from_ref(&fault), topology, duration_ms).ok()?;
+        Some(fault)
+    }
+
     /// Returns the time at which this trigger needs attention even if no event is recorded.
     fn next_check(&self) -> Option<ScenarioTime> {
         if let Some(due) = self.due {
@@ -120,18 +136,8 @@ impl TriggerWatcher {
         self.poll_conditions(sim_state, hosts, now);
 
         let mut fired = Vec::new();
-        let at_ms = now.as_millis();
-        let duration_ms = self.workload_end.as_millis();
         for pending in &mut self.pending {
-            let Some(DueFault { node, .. }) = pending.due.take_if(|due| due.at <= now) else {
-                continue;
-            };
-            let firing = TriggerFiring { at_ms, node };
-            let fault = executed_schedule::to_timed_fault(&pending.spec, firing, &self.topology, duration_ms);
-
-            // The fault may be invalid for this node, such as a one-way partition from n1 to n1. In that case, wait for
-            // another event.
-            if validate_schedule(std::slice::from_ref(&fault), &self.topology, duration_ms).is_ok() {
+            if let Some(fault) = pending.take_due_fault(now, &self.topology, self.workload_end) {
                 fired.push((pending.fault, fault));
             }
         }

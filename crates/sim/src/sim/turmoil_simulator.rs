@@ -140,18 +140,18 @@ impl<'a> TurmoilCluster<'a> {
     fn update_partitions(&mut self) {
         let sim_state = self.hosts[0].sim_state();
         sim_state.with_active_faults(|active| {
-            for (&(a, b), current) in &mut self.partitions {
+            for (&(host_a, host_b), current) in &mut self.partitions {
                 let wanted = DroppedDirections {
-                    a_to_b: active.link_state(a, b).partitioned,
-                    b_to_a: active.link_state(b, a).partitioned,
+                    a_to_b: active.link_state(host_a, host_b).partitioned,
+                    b_to_a: active.link_state(host_b, host_a).partitioned,
                 };
                 if *current == wanted {
                     continue;
                 }
                 *current = wanted;
 
-                let a = self.network.addresses[a.index()];
-                let b = self.network.addresses[b.index()];
+                let a = self.network.addresses[host_a.index()];
+                let b = self.network.addresses[host_b.index()];
                 self.sim.repair(a, b);
                 match (wanted.a_to_b, wanted.b_to_a) {
                     (true, true) => self.sim.partition(a, b),

@@ -357,7 +357,11 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
             _ => Err(ValueError::Invalid),
         };
     };
+    parse_field(field)
+}
 
+/// Parses the JSON number or string that holds a value. `null` and the empty string mean that the key is absent.
+fn parse_field(field: &Json) -> Result<Option<Value>, ValueError> {
     let parsed = match field {
         Json::Null => return Ok(None),
         Json::String(text) if text.is_empty() => return Ok(None),

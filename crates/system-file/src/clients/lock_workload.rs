@@ -212,20 +212,22 @@ impl SessionContext {
 
         loop {
             let received = tokio::time::timeout_at(session.renew_at, requests.recv()).await;
-            let (request, result_tx) = match received {
-                Ok(Some((request, result_tx))) => (request, Some(result_tx)),
+            match received {
+                Ok(Some((request, result_tx))) => {
+                    let Some(is_granted) = self.serve(host, &mut session, request).await else {
+                        break;
+                    };
+                    // The caller may have timed out.
+                    let _ = result_tx.send(is_granted);
+                }
                 // The session's handle has been dropped.
                 Ok(None) => break,
-                // A renewal is due, for which no caller waits.
-                Err(_elapsed) => (LockRequest::Renew, None),
-            };
-
-            let Some(is_granted) = self.serve(host, &mut session, request).await else {
-                break;
-            };
-            if let Some(result_tx) = result_tx {
-                // The caller may have timed out.
-                let _ = result_tx.send(is_granted);
+                Err(_renewal_is_due) => {
+                    let renewal = self.serve(host, &mut session, LockRequest::Renew).await;
+                    if renewal.is_none() {
+                        break;
+                    }
+                }
             }
         }
 

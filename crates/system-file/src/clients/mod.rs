@@ -279,29 +279,45 @@ pub(crate) fn find_node(nodes: impl IntoIterator<Item = HostId>, url: &hyper::Ur
 
 /// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
 pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-    let (request, response) = if protocol.is_queue() {
-        match (op.written_value(), outcome) {
-            (Some(item), _) => (format!("enqueue {item}"), "enqueued".into()),
-            (None, Some(Response::Value(Some(item)))) => ("dequeue".into(), format!("item {item}")),
-            (None, _) => ("dequeue".into(), "empty".into()),
-        }
+    if protocol.is_queue() {
+        Some(describe_queue_operation(op, outcome))
     } else if protocol.lock_session().is_some() {
-        match outcome {
-            Some(Response::Unmatched) => ("acquire".into(), "held by another client".into()),
-            _ if op.is_write() => ("acquire".into(), "granted".into()),
-            // A client also releases a lock that it does not hold, which has no effect.
-            _ => ("release".into(), "done".into()),
-        }
+        Some(describe_lock_operation(op, outcome))
     } else {
-        return None;
-    };
+        None
+    }
+}
 
-    Some(OperationText {
+fn describe_queue_operation(op: Op, outcome: Option<Response>) -> OperationText {
+    let request = match op.written_value() {
+        Some(item) => format!("enqueue {item}"),
+        None => "dequeue".to_owned(),
+    };
+    let response = outcome.map(|outcome| match outcome {
+        _ if op.written_value().is_some() => "enqueued".to_owned(),
+        Response::Value(Some(item)) => format!("item {item}"),
+        _ => "empty".to_owned(),
+    });
+    OperationText {
         key: 0,
         request,
-        // The text chosen above applies only if the operation has an outcome.
-        response: outcome.is_some().then_some(response),
-    })
+        response,
+    }
+}
+
+fn describe_lock_operation(op: Op, outcome: Option<Response>) -> OperationText {
+    let text = |request: &str, response: &str| OperationText {
+        key: 0,
+        request: request.to_owned(),
+        response: outcome.is_some().then(|| response.to_owned()),
+    };
+
+    match outcome {
+        Some(Response::Unmatched) => text("acquire", "held by another client"),
+        _ if op.is_write() => text("acquire", "granted"),
+        // A client also releases a lock that it does not hold, which has no effect.
+        _ => text("release", "done"),
+    }
 }
 
 /// Parses a value that a store has returned. Clients write only numbers in their shortest decimal form.

@@ -120,12 +120,13 @@ impl NatsClient {
             group["leader"].as_str()
         };
 
-        // A power loss can delete the stream, even while a node still lists its replica.
-        let has_all_replicas = self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS);
-        let mut stream_exists = has_replica || has_all_replicas;
-        if !stream_exists && leader.is_some() {
-            stream_exists = self.find_or_create_stream(node).await?;
-        }
+        let stream_exists = if has_replica || self.knows_all_replicas() {
+            true
+        } else if leader.is_some() {
+            self.find_or_create_stream(node).await?
+        } else {
+            false
+        };
 
         let is_leader = has_replica && leader == Some(&name);
         // Only the leader knows whether the replicas are current.
@@ -137,6 +138,12 @@ impl NatsClient {
             is_ready,
             ..NodeStatus::READY
         })
+    }
+
+    /// Returns whether every replica of the stream has been reported. Fewer do not prove that it exists: a power loss
+    /// can delete the stream, even while a node still lists its replica.
+    fn knows_all_replicas(&self) -> bool {
+        self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS)
     }
 
     /// Returns whether the stream is available. If it does not exist, requests its creation.

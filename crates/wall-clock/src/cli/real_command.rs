@@ -143,8 +143,8 @@ impl RealCompareArgs {
     /// Runs the scenario on each system in turn, with the same seed, and reports the comparison.
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario.load()?;
-        let names: Vec<&str> = self.systems.iter().map(String::as_str).collect();
-        let names = self.parameters.apply_to_names(&names)?;
+        let given_names: Vec<&str> = self.systems.iter().map(String::as_str).collect();
+        let names = self.parameters.apply_to_names(&given_names)?;
         let systems = names
             .iter()
             .map(|name| resolve_system(name))
@@ -170,7 +170,7 @@ impl RealCompareArgs {
 
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
-            let names: Vec<String> = names
+            let system_args: Vec<String> = names
                 .iter()
                 .map(|name| recording_files::portable_scenario_arg(name))
                 .collect();
@@ -178,7 +178,7 @@ impl RealCompareArgs {
             let command = format!(
                 "{} real compare {scenario_arg} --systems {} --seed {seed}",
                 command_name(),
-                names.join(",")
+                system_args.join(",")
             );
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;

@@ -333,16 +333,15 @@ impl Explainer<'_> {
         let later_action = self.describe_action(later);
         let earlier_start = format_time(earlier.start);
         let later_end = format_time(later.end);
-        let old = self.format_state(self.cluster_value(earlier));
-        let new = self.format_state(self.cluster_value(later));
         let is_same_value = self.cluster_value(later) == self.cluster_value(earlier);
 
         // `later` read the value that `earlier` had yet to write.
         let reads_future = is_same_value && matches!(later.call, RegisterCall::Get(_));
         if reads_future {
+            let value = self.format_state(self.cluster_value(later));
             return format!(
                 "{later_action} and completed at {later_end}, but the \
-                 write of {new} was not invoked until {earlier_start}."
+                 write of {value} was not invoked until {earlier_start}."
             );
         }
 
@@ -350,20 +349,29 @@ impl Explainer<'_> {
         let reads_past =
             !is_same_value && matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         if reads_past {
-            let stale_read = format!("{earlier_action} at {earlier_start}, but {new} had replaced {old}");
-            let client = self.columns.format_client(later.client);
-            return match later.call {
-                RegisterCall::Cas { .. } => {
-                    format!("{stale_read} at {later_end} in a cas acknowledged to {client}.")
-                }
-                _ => format!("{stale_read}: {client} had seen {new} by {later_end}."),
-            };
+            return self.describe_read_of_replaced_value(earlier, later);
         }
 
         format!(
             "{later_action} and completed at {later_end}, but the chain of cas operations requires this to happen \
              after {earlier_action}, which was not invoked until {earlier_start}."
         )
+    }
+
+    /// Describes a `read` that was invoked after `proof` had completed with a later value of the same chain.
+    fn describe_read_of_replaced_value(&self, read: &OperationRow, proof: &OperationRow) -> String {
+        let action = self.describe_action(read);
+        let read_time = format_time(read.start);
+        let old = self.format_state(self.cluster_value(read));
+        let new = self.format_state(self.cluster_value(proof));
+        let stale_read = format!("{action} at {read_time}, but {new} had replaced {old}");
+
+        let client = self.columns.format_client(proof.client);
+        let proof_time = format_time(proof.end);
+        match proof.call {
+            RegisterCall::Cas { .. } => format!("{stale_read} at {proof_time} in a cas acknowledged to {client}."),
+            _ => format!("{stale_read}: {client} had seen {new} by {proof_time}."),
+        }
     }
 
     /// Describes two overlapping lifetimes, as a stale read if possible.

@@ -201,11 +201,9 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
     all.iter().copied().filter(|id| chosen.contains(id)).collect()
 }
 
-/// Returns the IDs of the witness's operations, the most important first. An ID may appear more than once.
-fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
-    let row_of = |id: &u32| columns.index_of(*id).map(|index| columns.row(index));
-    let mut rows: Vec<OperationRow> = witness.operations.iter().filter_map(row_of).collect();
-
+/// Returns the IDs among the witness's `rows` that are needed to follow its proof, starting with the operation that
+/// breaks linearizability.
+fn essential_ids(witness: &Witness, rows: &[OperationRow]) -> Vec<u32> {
     let mut ids = Vec::new();
     if let WitnessReason::NoLinearization {
         breaking_operation: None,
@@ -216,6 +214,15 @@ fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
         ids.extend(rows.iter().filter(|row| row.end == witness.at).map(|row| row.id));
     }
     ids.extend(witness.reason.essential_operations());
+    ids
+}
+
+/// Returns the IDs of the witness's operations, the most important first. An ID may appear more than once.
+fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
+    let row_of = |id: &u32| columns.index_of(*id).map(|index| columns.row(index));
+    let mut rows: Vec<OperationRow> = witness.operations.iter().filter_map(row_of).collect();
+
+    let mut ids = essential_ids(witness, &rows);
 
     // The first ID is that of the operation that breaks linearizability. Rank the others by their distance from it.
     let breaking = ids.first().and_then(row_of);
@@ -289,6 +296,21 @@ fn rows_with_gaps(all: &[u32], bars: impl Iterator<Item = Bar>, gap_suffix: &str
     lines
 }
 
+/// Returns the ticks for the invocation, completion and linearization point of each operation, unsorted.
+fn operation_ticks(rows: &[(OperationRow, Option<ScenarioTime>)]) -> Vec<Tick> {
+    let mut ticks = Vec::new();
+    for (row, point) in rows {
+        ticks.push(Tick::start(row.start));
+        if row.end != ScenarioTime::NEVER {
+            ticks.push(Tick::end(row.end));
+        }
+        if let Some(point) = point {
+            ticks.push(Tick::start(*point));
+        }
+    }
+    ticks
+}
+
 impl Timeline {
     /// Creates a timeline of a witness's operations, in order of invocation.
     pub(crate) fn from_witness(columns: &ColumnarHistory, witness: &Witness, detail: TimelineDetail) -> Timeline {
@@ -336,16 +358,7 @@ impl Timeline {
             }
         }
 
-        let mut axis = Vec::new();
-        for (row, point) in &rows {
-            axis.push(Tick::start(row.start));
-            if row.end != ScenarioTime::NEVER {
-                axis.push(Tick::end(row.end));
-            }
-            if let Some(point) = point {
-                axis.push(Tick::start(*point));
-            }
-        }
+        let mut axis = operation_ticks(&rows);
         let nemesis_events = nemesis_events_during(&columns.nemesis_events, &axis);
         axis.extend(nemesis_events.iter().map(|event| Tick::start(event.at)));
         axis.sort();

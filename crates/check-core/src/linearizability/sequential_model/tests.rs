@@ -62,13 +62,19 @@ impl Model for Bag {
             smaller
         };
 
-        match op {
-            Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
-            // If the removed element is unknown, several bags are possible.
-            None => (0..bag.len())
-                .filter(|index| ret.is_none_or(|ret| *ret == Some(bag[*index])))
+        if let Some(item) = op {
+            let mut larger = bag.clone();
+            larger.push(*item);
+            return vec![larger];
+        }
+
+        let indices = 0..bag.len();
+        match ret {
+            Some(removed) => indices
+                .filter(|index| *removed == Some(bag[*index]))
                 .map(without)
                 .collect(),
+            None => indices.map(without).collect(),
         }
     }
 }

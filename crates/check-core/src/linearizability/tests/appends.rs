@@ -75,6 +75,7 @@ fn select_call(roll: i32, alphabet: usize, operands: &Operands) -> (RegisterCall
 
     match roll {
         0..3 => (RegisterCall::Get(seen), current),
+        3..8 => (RegisterCall::Append(new), Some(appended)),
         8 | 9 => (RegisterCall::Put(new), Some(new)),
         // The number 1, which differs from the string "1".
         10 if alphabet == NUMERIC => (RegisterCall::Put(1), Some(1)),
@@ -83,7 +84,16 @@ fn select_call(roll: i32, alphabet: usize, operands: &Operands) -> (RegisterCall
         13 => (mismatch(Some(appended), Some(seen)), current),
         14 => (mismatch(earlier, None), current),
         15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
-        _ => (RegisterCall::Append(new), Some(appended)),
+        _ => unreachable!("a roll is below 16"),
+    }
+}
+
+/// Draws the string that the operation at `index` writes. With the distinct alphabet, each operation has its own.
+fn random_piece(random: &mut impl RngExt, alphabet: usize, index: usize) -> &'static str {
+    let pieces = ALPHABETS[alphabet];
+    match alphabet {
+        DISTINCT => pieces[index],
+        _ => pieces[random.random_range(0..pieces.len())],
     }
 }
 
@@ -99,18 +109,15 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let mut columns = ColumnarHistory::default();
     let mut states: Vec<Option<u64>> = vec![None];
     for index in 0..count {
-        let pieces = ALPHABETS[alphabet];
-        let piece = match alphabet {
-            DISTINCT => pieces[index],
-            _ => pieces[random.random_range(0..pieces.len())],
-        };
+        let piece = random_piece(&mut random, alphabet, index);
         let operands = random_operands(&mut random, &mut columns, &states, piece);
-        let (call, next) = select_call(random.random_range(0..call_kinds), alphabet, &operands);
+        let roll = random.random_range(0..call_kinds);
+        let (call, state_after) = select_call(roll, alphabet, &operands);
 
         let is_write = !matches!(call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         let is_unknown = is_write && random.random_bool(0.2);
         let is_lost = is_unknown && random.random_bool(0.5);
-        states.push(if is_lost { operands.current } else { next });
+        states.push(if is_lost { operands.current } else { state_after });
 
         // Calls take effect in order, each within `spread` of its invocation and of its response.
         let effect = spread + index as u64;

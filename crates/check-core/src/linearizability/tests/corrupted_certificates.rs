@@ -43,6 +43,32 @@ fn with_ineligible_operations(rows: Vec<OperationRow>) -> ColumnarHistory {
     rows.into_iter().chain([failed, other_key]).collect()
 }
 
+/// Asserts that the verifier accepts some order of `rows` if and only if they are linearizable, and none that includes
+/// an ineligible operation. Returns whether they are linearizable.
+fn assert_accepted_orders_match_brute_force(seed: u64, rows: Vec<OperationRow>) -> bool {
+    let columns = with_ineligible_operations(rows);
+    let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == SMALL_HISTORY_KEY).collect();
+
+    let mut accepted = arrangements(&columns.ids);
+    accepted.retain(|order| verify::verify_linearization(&columns, SMALL_HISTORY_KEY, order).is_ok());
+
+    let is_linearizable = brute_force(&key_history);
+    assert_eq!(
+        !accepted.is_empty(),
+        is_linearizable,
+        "seed {seed}: {accepted:?}\n{}",
+        format_history(&columns)
+    );
+    assert!(
+        !accepted
+            .iter()
+            .flatten()
+            .any(|id| [FAILED_ID, OTHER_KEY_ID].contains(id)),
+        "seed {seed}: an accepted order contains a failed operation or one on another key"
+    );
+    is_linearizable
+}
+
 /// Some permutation is accepted if and only if the history is linearizable.
 #[test]
 fn some_order_is_accepted_iff_linearizable() {
@@ -57,27 +83,7 @@ fn some_order_is_accepted_iff_linearizable() {
             continue;
         }
 
-        let columns = with_ineligible_operations(rows);
-        let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == SMALL_HISTORY_KEY).collect();
-
-        let mut accepted = arrangements(&columns.ids);
-        accepted.retain(|order| verify::verify_linearization(&columns, SMALL_HISTORY_KEY, order).is_ok());
-
-        let is_linearizable = brute_force(&key_history);
-        assert_eq!(
-            !accepted.is_empty(),
-            is_linearizable,
-            "seed {seed}: {accepted:?}\n{}",
-            format_history(&columns)
-        );
-        assert!(
-            !accepted
-                .iter()
-                .flatten()
-                .any(|id| [FAILED_ID, OTHER_KEY_ID].contains(id)),
-            "seed {seed}: an accepted order contains a failed operation or one on another key"
-        );
-
+        let is_linearizable = assert_accepted_orders_match_brute_force(seed, rows);
         if is_linearizable {
             passes += 1;
         } else {
@@ -172,21 +178,51 @@ fn make_linearizable(columns: &ColumnarHistory) -> Option<ColumnarHistory> {
     None
 }
 
+/// Generates one of three kinds of small history, depending on `seed`.
+fn varied_history(seed: u64) -> ColumnarHistory {
+    match seed % 3 {
+        0 => small_history_with(seed, HistoryKind::creates_every(2, seed)),
+        1 => contradictory_history(seed, Contradiction::RepeatedValues),
+        _ => contradictory_history(seed, Contradiction::FewDeletes),
+    }
+}
+
+/// A summary of the verifier's results for corrupted witnesses.
+#[derive(Default)]
+struct VerifierResults {
+    accepted: usize,
+    rejected: usize,
+    hash: u64,
+}
+
+impl VerifierResults {
+    /// Verifies `witness`, which may or may not be valid, and counts and hashes the result.
+    fn record(&mut self, columns: &ColumnarHistory, witness: &Witness) {
+        let result = verify::verify_witness(columns, witness);
+        self.hash = rng::hash_bytes(self.hash, format_verification(&result).as_bytes());
+        match result {
+            Ok(()) => self.accepted += 1,
+            Err(_) => self.rejected += 1,
+        }
+    }
+
+    /// Asserts that the verifier rejects `witness`, and hashes the error.
+    fn assert_rejected(&mut self, seed: u64, columns: &ColumnarHistory, witness: &Witness) {
+        let result = verify::verify_witness(columns, witness);
+        assert!(result.is_err(), "seed {seed}: {witness:?}\n{}", format_history(columns));
+        self.hash = rng::hash_bytes(self.hash, format_verification(&result).as_bytes());
+    }
+}
+
 /// A corrupted witness may still be valid for the original history, so the test cannot require rejection. Instead, it
 /// compares a hash of the verifier's results with a known value.
 #[test]
 fn corrupted_witness_never_refutes_a_linearizable_history() {
-    let mut accepted = 0;
-    let mut rejected = 0;
+    let mut results = VerifierResults::default();
     let mut fixable = 0;
-    let mut hash = 0;
 
     for seed in 0..6000 {
-        let columns = match seed % 3 {
-            0 => small_history_with(seed, HistoryKind::creates_every(2, seed)),
-            1 => contradictory_history(seed, Contradiction::RepeatedValues),
-            _ => contradictory_history(seed, Contradiction::FewDeletes),
-        };
+        let columns = varied_history(seed);
         let report = check_columns(&columns, CheckOptions::default());
         let Some(witness) = report.witnesses().next() else {
             continue;
@@ -198,24 +234,21 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
             fixable += 1;
         }
 
-        for witness in mutated_witnesses(&columns, witness) {
-            let result = verify::verify_witness(&columns, &witness);
-            hash = rng::hash_bytes(hash, format_verification(&result).as_bytes());
-            match result {
-                Ok(()) => accepted += 1,
-                Err(_) => rejected += 1,
-            }
-
+        for corrupted in mutated_witnesses(&columns, witness) {
+            results.record(&columns, &corrupted);
             if let Some(fixed) = &fixed {
-                let result = verify::verify_witness(fixed, &witness);
-                assert!(result.is_err(), "seed {seed}: {witness:?}\n{}", format_history(fixed));
-                hash = rng::hash_bytes(hash, format_verification(&result).as_bytes());
+                results.assert_rejected(seed, fixed, &corrupted);
             }
         }
     }
 
-    let result = format!("{accepted} accepted, {rejected} rejected, {fixable} healed, {hash:016x}");
-    assert_eq!(result, "89306 accepted, 75471 rejected, 730 healed, 78227ffcd7a07e43");
+    let VerifierResults {
+        accepted,
+        rejected,
+        hash,
+    } = results;
+    let summary = format!("{accepted} accepted, {rejected} rejected, {fixable} healed, {hash:016x}");
+    assert_eq!(summary, "89306 accepted, 75471 rejected, 730 healed, 78227ffcd7a07e43");
 }
 
 /// Returns the lifetime of a value from its write to the last operation on it.

@@ -118,6 +118,7 @@ fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, index: usiz
     let seen = if random.random_bool(0.2) { None } else { Some(compared) };
     let expected = if config.creates { seen } else { Some(compared) };
 
+    // A put takes the place of any kind of call that `config` disables.
     match random.random_range(0..12) {
         0..4 => RegisterCall::Get(seen),
         4..7 => RegisterCall::Put(written),
@@ -125,20 +126,24 @@ fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, index: usiz
         9 if config.unusual_results => RegisterCall::DeleteWithResult {
             found: random.random_bool(0.5),
         },
-        9..12 if config.cas => match random.random_range(0..4) {
-            0 => RegisterCall::CasMismatch {
-                expected,
-                new: written,
-                found: Some(seen),
-            },
-            1 if config.unusual_results => RegisterCall::CasMismatch {
-                expected,
-                new: written,
-                found: None,
-            },
-            _ => RegisterCall::Cas { expected, new: written },
-        },
+        9..12 if config.cas => random_cas(config, random, expected, written, seen),
         _ => RegisterCall::Put(written),
+    }
+}
+
+/// Draws a cas that succeeds, fails and reports `seen`, or fails without reporting a value.
+fn random_cas(
+    config: SmallHistoryConfig,
+    random: &mut impl RngExt,
+    expected: Option<u64>,
+    new: u64,
+    seen: Option<u64>,
+) -> RegisterCall {
+    let mismatch = |found| RegisterCall::CasMismatch { expected, new, found };
+    match random.random_range(0..4) {
+        0 => mismatch(Some(seen)),
+        1 if config.unusual_results => mismatch(None),
+        _ => RegisterCall::Cas { expected, new },
     }
 }
 

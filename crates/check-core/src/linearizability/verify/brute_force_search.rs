@@ -78,26 +78,46 @@ impl<'a> BruteForce<'a> {
             && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some())
     }
 
+    /// Returns the earliest completion of an acknowledged operation that is not `done`.
+    fn next_deadline(&self, done: &[bool]) -> Option<ScenarioTime> {
+        let is_required = |index: &usize| !done[*index] && self.rows[*index].completion == CompletionType::Ok;
+        (0..self.rows.len())
+            .filter(is_required)
+            .map(|index| self.rows[index].end)
+            .min()
+    }
+
+    /// Returns the register after `row`, or `None` if `row` is illegal or not worth trying.
+    fn try_apply(&self, row: &OperationRow, register: &ReferenceRegister<'a>) -> Option<ReferenceRegister<'a>> {
+        let mut after = register.clone();
+        let is_legal = after.apply(row.call);
+        if !is_legal {
+            return None;
+        }
+
+        // An indeterminate operation with an unobservable result can be left out of any linearization.
+        let is_needed = row.completion == CompletionType::Ok || self.is_observable(&after);
+        is_needed.then_some(after)
+    }
+
     /// Returns whether the operations that are not `done` can be linearized from the state of `register`, or `None` if
     /// the work limit is exceeded.
     fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
-        let is_required = |index: &usize| !done[*index] && self.rows[*index].completion == CompletionType::Ok;
-        let next_deadline = (0..self.rows.len())
-            .filter(is_required)
-            .map(|index| self.rows[index].end)
-            .min();
-        let Some(next_deadline) = next_deadline else {
+        let Some(next_deadline) = self.next_deadline(done) else {
             // Every acknowledged operation has been linearized.
             return Some(true);
         };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
 
-        // All values that no operation can observe count as one state, `None`.
         let is_observable = self.is_observable(register);
+        if !is_observable && self.must_observe_without_overwrite(done) {
+            return Some(false);
+        }
+
+        // All values that no operation can observe count as one state, `None`.
         let state = is_observable.then(|| register.state.clone());
-        let is_stuck = !is_observable && self.must_observe_without_overwrite(done);
         let visit = (done.clone(), state);
-        if is_stuck || self.dead_ends.contains(&visit) {
+        if self.dead_ends.contains(&visit) {
             return Some(false);
         }
 
@@ -106,14 +126,9 @@ impl<'a> BruteForce<'a> {
             if done[index] || self.rows[index].start > next_deadline {
                 continue;
             }
-
-            let mut after = register.clone();
-            let is_legal = after.apply(self.rows[index].call);
-            let is_optional = self.rows[index].completion != CompletionType::Ok;
-            // An indeterminate operation with an unobservable result can be left out of any linearization.
-            if !is_legal || (is_optional && !self.is_observable(&after)) {
+            let Some(after) = self.try_apply(&self.rows[index], register) else {
                 continue;
-            }
+            };
 
             done[index] = true;
             let possible = self.search(done, &after)?;
@@ -140,7 +155,7 @@ fn may_be_part_of(interned: &InternTable, write: &OperationRow, value: u64) -> b
     }
 }
 
-/// Verifies that `rows` are not linearizable and that they include every relevant operation of `all`. Operations still
+/// Verifies that `witness_rows` are not linearizable and include every relevant operation on the key. Operations still
 /// in flight at `until` are treated as indeterminate.
 ///
 /// If `since` is given, the proof starts at that read, which reveals the key's value at its linearization point.
@@ -148,52 +163,55 @@ fn may_be_part_of(interned: &InternTable, write: &OperationRow, value: u64) -> b
 /// it.
 pub(super) fn verify_no_linearization(
     columns: &ColumnarHistory,
-    rows: &[OperationRow],
-    all: &[OperationRow],
+    witness_rows: &[OperationRow],
+    key_history: &[OperationRow],
     since: Option<u32>,
     until: ScenarioTime,
 ) -> Result<(), VerifyError> {
     let start = match since {
-        Some(id) => Some(starting_write(rows, id, until)?),
+        Some(id) => Some(starting_write(witness_rows, id, until)?),
         None => None,
     };
     let is_before_start = |row: &OperationRow| start.is_some_and(|start| precedes(row, &start));
-    let rows: Vec<OperationRow> = rows
+    let bounded_rows: Vec<OperationRow> = witness_rows
         .iter()
         .filter(|row| !is_before_start(row))
         .map(|row| within_bounds(row, start, until))
         .collect();
 
     // An operation invoked at `until` may precede a response at the same time.
-    let writes_in_window = all
+    let writes_in_window = key_history
         .iter()
         .filter(|row| may_write(row) && row.start <= until && !is_before_start(row));
-    verify_no_write_is_missing(&columns.interned, &rows, all, writes_in_window)?;
+    verify_no_write_is_missing(&columns.interned, &bounded_rows, key_history, writes_in_window)?;
 
-    verify_no_order(&rows, &columns.interned)
+    verify_no_order(&bounded_rows, &columns.interned)
 }
 
-/// Verifies that the witness's `rows` include each of `writes` on which one of them may depend. `all` holds all
-/// operations on the key.
+/// Verifies that `witness_rows` include each of `writes` on which one of them may depend.
 fn verify_no_write_is_missing<'a>(
     interned: &InternTable,
-    rows: &[OperationRow],
-    all: &[OperationRow],
+    witness_rows: &[OperationRow],
+    key_history: &[OperationRow],
     writes: impl Iterator<Item = &'a OperationRow>,
 ) -> Result<(), CertificateError> {
     // An operation that observed a value depends on every write of that value. An operation that only reveals which
     // value the key did not hold depends on all writes.
-    let all_writes_matter = all.iter().any(only_excludes);
-    let has_appends = all.iter().any(is_append);
-    let may_observe = |reader: &OperationRow, write: &OperationRow| match observed_state(reader) {
-        None => false,
-        Some(Some(value)) if has_appends => may_be_part_of(interned, write, value),
-        observed => observed == written_state(write),
+    let all_writes_matter = key_history.iter().any(only_excludes);
+    let has_appends = key_history.iter().any(is_append);
+    let may_observe = |reader: &OperationRow, write: &OperationRow| {
+        let Some(observed) = observed_state(reader) else {
+            return false;
+        };
+        match observed {
+            Some(value) if has_appends => may_be_part_of(interned, write, value),
+            _ => written_state(write) == Some(observed),
+        }
     };
 
     for write in writes {
-        let matters = all_writes_matter || rows.iter().any(|reader| may_observe(reader, write));
-        if matters && !rows.iter().any(|row| row.id == write.id) {
+        let matters = all_writes_matter || witness_rows.iter().any(|reader| may_observe(reader, write));
+        if matters && !witness_rows.iter().any(|row| row.id == write.id) {
             return Err(CertificateError::MissingWrite(write.id));
         }
     }

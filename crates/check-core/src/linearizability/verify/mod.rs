@@ -123,26 +123,8 @@ pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &
 /// # Errors
 /// Returns an error if the witness is invalid or exceeds the verifier's budget.
 pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<(), VerifyError> {
-    let key = witness.key.0;
-    let mut rows: Vec<OperationRow> = Vec::new();
-    for &id in &witness.operations {
-        let index = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
-        let row = columns.row(index);
-        let is_repeated = rows.iter().any(|earlier| earlier.id == id);
-        if row.key != key || row.completion == CompletionType::Fail || is_repeated {
-            return Err(CertificateError::IneligibleOperation(id).into());
-        }
-        rows.push(row);
-    }
-
-    // An indeterminate read constrains nothing, regardless of its recorded result.
-    let is_irrelevant = |row: &OperationRow| {
-        row.completion == CompletionType::Fail || (row.completion == CompletionType::Info && !may_write(row))
-    };
-    let all_on_key: Vec<OperationRow> = columns
-        .rows()
-        .filter(|row| row.key == key && !is_irrelevant(row))
-        .collect();
+    let rows = rows_of_witness(columns, witness)?;
+    let all_on_key = constraining_rows(columns, witness.key.0);
 
     match &witness.reason {
         WitnessReason::TooFewDeletes {
@@ -156,6 +138,32 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
         }
         _ => precedence_cycle::verify_contradiction(&rows, &all_on_key).map_err(VerifyError::from),
     }
+}
+
+/// Looks up the operations of `witness`, which must be distinct, on its key, and not failed.
+fn rows_of_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<Vec<OperationRow>, CertificateError> {
+    let key = witness.key.0;
+    let mut rows: Vec<OperationRow> = Vec::new();
+    for &id in &witness.operations {
+        let index = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
+        let row = columns.row(index);
+        let is_repeated = rows.iter().any(|earlier| earlier.id == id);
+        if row.key != key || row.completion == CompletionType::Fail || is_repeated {
+            return Err(CertificateError::IneligibleOperation(id));
+        }
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// Returns the operations on `key`, except for failed operations and indeterminate reads, which constrain nothing.
+fn constraining_rows(columns: &ColumnarHistory, key: u32) -> Vec<OperationRow> {
+    let constrains = |row: &OperationRow| match row.completion {
+        CompletionType::Ok => true,
+        CompletionType::Info => may_write(row),
+        CompletionType::Fail => false,
+    };
+    columns.rows().filter(|row| row.key == key && constrains(row)).collect()
 }
 
 /// The value of a key.

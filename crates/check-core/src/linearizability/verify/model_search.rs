@@ -2,6 +2,7 @@
 
 use super::CertificateError;
 use crate::linearizability::sequential_model::{Invocation, Model, OperationTimes, ViolationEvidence};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -20,6 +21,16 @@ fn indices_on_key<M: Model>(
         on_key.retain(|index| key_of(index) == key);
     }
     on_key
+}
+
+/// Returns the earliest completion among the acknowledged operations at `indices`.
+fn first_completion<Op, Ret>(history: &[Invocation<Op, Ret>], indices: &[usize]) -> Option<ScenarioTime> {
+    indices
+        .iter()
+        .map(|index| &history[*index])
+        .filter(|call| call.ret.is_some())
+        .map(|call| call.end.max(call.start))
+        .min()
 }
 
 /// Confirms that the operations on the key of `evidence` have no linearization, by trying every order that respects
@@ -45,19 +56,19 @@ pub fn verify_model_violation<M: Model>(
             continue;
         }
 
-        let calls = remaining.iter().map(|index| &history[*index]);
-        let ends = calls
-            .clone()
-            .filter(|call| call.ret.is_some())
-            .map(|call| call.end.max(call.start));
-        let Some(first_end) = ends.min() else {
+        let Some(first_end) = first_completion(history, &remaining) else {
             // Every acknowledged operation has been ordered.
             let claim = evidence.message.clone();
             return Err(CertificateError::OrderExists { claim });
         };
 
-        // An operation cannot go next if it was invoked after a remaining operation completed.
-        for (position, call) in calls.enumerate().filter(|(_, call)| call.start <= first_end) {
+        for (position, &index) in remaining.iter().enumerate() {
+            let call = &history[index];
+            // An operation cannot go next if it was invoked after a remaining operation completed.
+            if call.start > first_end {
+                continue;
+            }
+
             let times = OperationTimes {
                 called: call.start,
                 returned: call.ret.as_ref().map(|_| call.end),

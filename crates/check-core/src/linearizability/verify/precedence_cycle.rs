@@ -15,16 +15,19 @@ use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 /// the key's initial, absent state.
 type Node = usize;
 
-/// Verifies that `rows`, a subset of the key's operations `all`, are contradictory.
-pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) -> Result<(), CertificateError> {
-    let rows = effective_rows(rows, all);
-    if rows.iter().any(|row| has_impossible_response(row, all)) {
+/// Verifies that `rows`, a subset of `key_history`, are contradictory.
+pub(super) fn verify_contradiction(
+    rows: &[OperationRow],
+    key_history: &[OperationRow],
+) -> Result<(), CertificateError> {
+    let rows = effective_rows(rows, key_history);
+    if rows.iter().any(|row| has_impossible_response(row, key_history)) {
         return Ok(());
     }
 
     // The graph has a node for each row, and one for the initial state. `before[a][b]` means that `a` must precede `b`.
     let initial: Node = rows.len();
-    let values = unique_values(&rows, all, initial);
+    let values = unique_values(&rows, key_history, initial);
     let mut before = direct_constraints(&rows, &values, initial);
     loop {
         transitive_closure(&mut before);
@@ -41,8 +44,8 @@ pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) 
 }
 
 /// Returns `true` for a cas that failed although it found its expected value, and for an operation that observed a
-/// value that none of `all` can have written.
-fn has_impossible_response(row: &OperationRow, all: &[OperationRow]) -> bool {
+/// value that none of `key_history` can have written.
+fn has_impossible_response(row: &OperationRow, key_history: &[OperationRow]) -> bool {
     if let RegisterCall::CasMismatch { expected, found, .. } = row.call
         && found == Some(expected)
     {
@@ -52,7 +55,7 @@ fn has_impossible_response(row: &OperationRow, all: &[OperationRow]) -> bool {
     let Some(Some(value)) = observed_state(row) else {
         return false;
     };
-    count_writes(all, value) == 0 && !all.iter().any(is_append)
+    count_writes(key_history, value) == 0 && !key_history.iter().any(is_append)
 }
 
 /// Returns a matrix in which `[a][b]` is `true` if `a` must precede `b`. The `initial` state precedes everything, real
@@ -82,13 +85,13 @@ fn direct_constraints(rows: &[OperationRow], values: &[UniqueValue], initial: No
 }
 
 /// Returns those of `rows` that certainly took effect. An operation did if it was acknowledged, or if it is the only
-/// write in `all` of a value observed by an operation that took effect.
-pub(super) fn effective_rows(rows: &[OperationRow], all: &[OperationRow]) -> Vec<OperationRow> {
+/// write in `key_history` of a value observed by an operation that took effect.
+pub(super) fn effective_rows(rows: &[OperationRow], key_history: &[OperationRow]) -> Vec<OperationRow> {
     let is_proven = |write: &OperationRow, took_effect: &[bool]| {
         let Some(Some(value)) = written_state(write) else {
             return false;
         };
-        let is_only_write = count_writes(all, value) == 1 && !all.iter().any(is_append);
+        let is_only_write = count_writes(key_history, value) == 1 && !key_history.iter().any(is_append);
         let observes_value = |at: usize| took_effect[at] && observed_state(&rows[at]) == Some(Some(value));
         is_only_write && (0..rows.len()).any(observes_value)
     };
@@ -113,9 +116,9 @@ struct UniqueValue {
 
 /// Returns the values that exactly one operation writes. If the key has no deletes, absence counts as such a value,
 /// written by the node `initial`.
-fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
+fn unique_values(rows: &[OperationRow], key_history: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
     // Appends can produce a value that another operation also writes.
-    if all.iter().any(is_append) {
+    if key_history.iter().any(is_append) {
         return Vec::new();
     }
 
@@ -127,7 +130,7 @@ fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> 
     let mut values = Vec::new();
     for (writer, row) in rows.iter().enumerate() {
         if let Some(Some(value)) = written_state(row)
-            && count_writes(all, value) == 1
+            && count_writes(key_history, value) == 1
         {
             values.push(UniqueValue {
                 value: Some(value),
@@ -137,7 +140,7 @@ fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> 
         }
     }
 
-    let has_deletes = all.iter().any(|row| written_state(row) == Some(None));
+    let has_deletes = key_history.iter().any(|row| written_state(row) == Some(None));
     if !has_deletes {
         values.push(UniqueValue {
             value: None,
@@ -164,34 +167,45 @@ fn transitive_closure(before: &mut [Vec<bool>]) {
 /// Returns `true` if it added a constraint.
 fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bool>]) -> bool {
     let mut changed = false;
-    for UniqueValue {
-        value,
-        writer,
-        observers,
-    } in values
-    {
-        for (candidate, row) in rows.iter().enumerate() {
-            let observes_other = observed_state(row).is_some_and(|seen| seen != *value);
-            let conflicts = written_state(row).is_some() || observes_other;
-            let belongs_to_value = candidate == *writer || observers.contains(&candidate);
-            if belongs_to_value || !conflicts {
-                continue;
-            }
-
-            // If it follows the write, it follows every observer.
-            if before[*writer][candidate] {
-                for &observer in observers {
-                    changed |= !before[observer][candidate];
-                    before[observer][candidate] = true;
-                }
-            }
-
-            // If it precedes an observer, it precedes the write.
-            if observers.iter().any(|observer| before[candidate][*observer]) {
-                changed |= !before[candidate][*writer];
-                before[candidate][*writer] = true;
+    for value in values {
+        for (node, row) in rows.iter().enumerate() {
+            if value.conflicts_with(node, row) {
+                changed |= value.keep_outside(node, before);
             }
         }
     }
     changed
+}
+
+impl UniqueValue {
+    /// Returns `true` if `row`, the operation at `node`, cannot take effect between the write and an observer.
+    fn conflicts_with(&self, node: Node, row: &OperationRow) -> bool {
+        if node == self.writer || self.observers.contains(&node) {
+            return false;
+        }
+
+        let observes_other = observed_state(row).is_some_and(|seen| seen != self.value);
+        written_state(row).is_some() || observes_other
+    }
+
+    /// Adds to `before` that `node` does not lie between the write and an observer. Returns `true` if it added a
+    /// constraint.
+    fn keep_outside(&self, node: Node, before: &mut [Vec<bool>]) -> bool {
+        let mut changed = false;
+
+        // If it follows the write, it follows every observer.
+        if before[self.writer][node] {
+            for &observer in &self.observers {
+                changed |= !before[observer][node];
+                before[observer][node] = true;
+            }
+        }
+
+        // If it precedes an observer, it precedes the write.
+        if self.observers.iter().any(|observer| before[node][*observer]) {
+            changed |= !before[node][self.writer];
+            before[node][self.writer] = true;
+        }
+        changed
+    }
 }

@@ -18,37 +18,29 @@ impl Interval {
     }
 }
 
-/// Verifies that each read in `needs` requires a separate delete, and that too few deletes are available. `rows` holds
-/// the witness's operations, and `all` holds all operations on the key.
+/// When the operations of a chain take effect.
+enum ChainZone {
+    /// One operation completes before another is invoked. The chain is live throughout the interval between the two.
+    Forward(Interval),
+    /// The operations overlap in this interval, so the whole chain can take effect at any one point of it.
+    Backward(Interval),
+}
+
+/// Verifies that each read in `needs` requires a separate delete, and that too few deletes are available.
 pub(super) fn verify_too_few_deletes(
-    rows: &[OperationRow],
-    all: &[OperationRow],
+    witness_rows: &[OperationRow],
+    key_history: &[OperationRow],
     needs: &[RequiredDelete],
     deletes: &[u32],
-    lifetimes: &[ChainLifetime],
+    live_chains: &[ChainLifetime],
 ) -> Result<(), CertificateError> {
-    let rows = &precedence_cycle::effective_rows(rows, all);
-    let lifetimes: Vec<Interval> = lifetimes
-        .iter()
-        .map(|lifetime| chain_interval(rows, all, lifetime))
-        .collect::<Result<_, _>>()?;
-    if lifetimes.iter().any(|lifetime| lifetime.low >= lifetime.high) {
-        return Err(CertificateError::EmptyLifetime);
-    }
-
-    // Each read needs a delete within its window. One delete could serve two windows that overlap.
-    let mut windows = Vec::new();
-    for need in needs {
-        windows.push(delete_window(rows, all, &lifetimes, need)?);
-    }
-    windows.sort_by_key(|window| window.low);
-    if windows.windows(2).any(|pair| pair[1].low <= pair[0].high) {
-        return Err(CertificateError::SharedDelete);
-    }
+    let proven_rows = precedence_cycle::effective_rows(witness_rows, key_history);
+    let lifetimes = forward_intervals(&proven_rows, key_history, live_chains)?;
+    let windows = disjoint_delete_windows(&proven_rows, key_history, &lifetimes, needs)?;
 
     // The witness must list every delete that can take effect in some window.
     let mut available = 0;
-    for delete in all.iter().filter(|row| written_state(row) == Some(None)) {
+    for delete in key_history.iter().filter(|row| written_state(row) == Some(None)) {
         let interval = clamp_outside(&lifetimes, delete.start, delete.end);
         if !windows.iter().any(|window| interval.overlaps(*window)) {
             continue;
@@ -68,6 +60,45 @@ pub(super) fn verify_too_few_deletes(
     Ok(())
 }
 
+/// Returns the interval in which each of `chains` is live, or an error unless all their zones are forward.
+fn forward_intervals(
+    rows: &[OperationRow],
+    key_history: &[OperationRow],
+    chains: &[ChainLifetime],
+) -> Result<Vec<Interval>, CertificateError> {
+    let mut zones = Vec::new();
+    for chain in chains {
+        zones.push(chain_zone(rows, key_history, chain)?);
+    }
+
+    zones
+        .into_iter()
+        .map(|zone| match zone {
+            ChainZone::Forward(lifetime) => Ok(lifetime),
+            ChainZone::Backward(_) => Err(CertificateError::EmptyLifetime),
+        })
+        .collect()
+}
+
+/// Returns the window in which each read needs a delete. No two may overlap, because one delete could serve both.
+fn disjoint_delete_windows(
+    rows: &[OperationRow],
+    key_history: &[OperationRow],
+    lifetimes: &[Interval],
+    needs: &[RequiredDelete],
+) -> Result<Vec<Interval>, CertificateError> {
+    let mut windows = Vec::new();
+    for need in needs {
+        windows.push(delete_window(rows, key_history, lifetimes, need)?);
+    }
+
+    windows.sort_by_key(|window| window.low);
+    if windows.windows(2).any(|pair| pair[1].low <= pair[0].high) {
+        return Err(CertificateError::SharedDelete);
+    }
+    Ok(windows)
+}
+
 /// Clamps an interval to lie outside `lifetimes`. While a chain is live, only its own operations can take effect.
 fn clamp_outside(lifetimes: &[Interval], low: ScenarioTime, high: ScenarioTime) -> Interval {
     let inside = |instant: ScenarioTime| {
@@ -84,35 +115,50 @@ fn clamp_outside(lifetimes: &[Interval], low: ScenarioTime, high: ScenarioTime) 
 /// Returns the interval in which a delete must take effect to lie between the chain and the read of `need`.
 fn delete_window(
     rows: &[OperationRow],
-    all: &[OperationRow],
+    key_history: &[OperationRow],
     lifetimes: &[Interval],
     need: &RequiredDelete,
 ) -> Result<Interval, CertificateError> {
-    let read = find(rows, need.read)?;
-    if read.completion != CompletionType::Ok || observed_state(read) != Some(None) {
-        return Err(CertificateError::NotAReadOfAbsence(read.id));
-    }
-
+    let read = find_read_of_absence(rows, need.read)?;
     let read_interval = clamp_outside(lifetimes, read.start, read.end);
 
-    // `chain.low` is the chain's first completion, and `chain.high` its last invocation.
-    let chain = chain_interval(rows, all, &need.after)?;
-    let (follows_chain, delete_after) = if chain.low < chain.high {
-        // A forward zone: the read follows the chain if it is invoked at or after the end of the zone.
-        (read_interval.low >= chain.high, chain.high)
-    } else {
-        // A backward zone: the chain lies at one point between the last invocation and the first completion.
-        let point = clamp_outside(lifetimes, chain.high, chain.low);
-        (point.high < read_interval.low, point.low)
-    };
-    if !follows_chain {
+    let zone = chain_zone(rows, key_history, &need.after)?;
+    if !zone.precedes(read_interval, lifetimes) {
         return Err(CertificateError::ReadMayPrecedeChain);
     }
 
     Ok(Interval {
-        low: delete_after,
+        low: zone.earliest_end(lifetimes),
         high: read_interval.high,
     })
+}
+
+impl ChainZone {
+    /// Returns `true` if the chain must take effect before a `read` that lies outside `lifetimes`.
+    fn precedes(&self, read: Interval, lifetimes: &[Interval]) -> bool {
+        match self {
+            ChainZone::Forward(lifetime) => lifetime.high <= read.low,
+            // This zone ends with a completion, which is concurrent with an invocation at the same time.
+            ChainZone::Backward(overlap) => clamp_outside(lifetimes, overlap.low, overlap.high).high < read.low,
+        }
+    }
+
+    /// Returns the earliest time by which the whole chain can have taken effect.
+    fn earliest_end(&self, lifetimes: &[Interval]) -> ScenarioTime {
+        match self {
+            ChainZone::Forward(lifetime) => lifetime.high,
+            ChainZone::Backward(overlap) => clamp_outside(lifetimes, overlap.low, overlap.high).low,
+        }
+    }
+}
+
+/// Returns the operation `id`, which must be acknowledged and have found the key absent.
+fn find_read_of_absence(rows: &[OperationRow], id: u32) -> Result<&OperationRow, CertificateError> {
+    let read = find(rows, id)?;
+    if read.completion != CompletionType::Ok || observed_state(read) != Some(None) {
+        return Err(CertificateError::NotAReadOfAbsence(read.id));
+    }
+    Ok(read)
 }
 
 fn find(rows: &[OperationRow], id: u32) -> Result<&OperationRow, CertificateError> {
@@ -121,26 +167,30 @@ fn find(rows: &[OperationRow], id: u32) -> Result<&OperationRow, CertificateErro
         .ok_or(CertificateError::UnprovenOperation(id))
 }
 
-/// Returns the interval from a chain's first completion to its last invocation. The interval is reversed for a backward
-/// zone.
-fn chain_interval(
+/// Verifies a chain, and returns the zone between its first completion and its last invocation.
+fn chain_zone(
     rows: &[OperationRow],
-    all: &[OperationRow],
+    key_history: &[OperationRow],
     lifetime: &ChainLifetime,
-) -> Result<Interval, CertificateError> {
+) -> Result<ChainZone, CertificateError> {
     let writes: Vec<&OperationRow> = lifetime
         .writes
         .iter()
         .map(|id| find(rows, *id))
         .collect::<Result<_, _>>()?;
-    verify_chain(&writes, all)?;
+    verify_chain(&writes, key_history)?;
 
-    let first_completed = chain_member(rows, &writes, lifetime.first_completed)?;
-    let last_invoked = chain_member(rows, &writes, lifetime.last_invoked)?;
-    Ok(Interval {
-        low: first_completed.end,
-        high: last_invoked.start,
-    })
+    let first_completion = chain_member(rows, &writes, lifetime.first_completed)?.end;
+    let last_invocation = chain_member(rows, &writes, lifetime.last_invoked)?.start;
+    let between = Interval {
+        low: first_completion.min(last_invocation),
+        high: first_completion.max(last_invocation),
+    };
+    if first_completion < last_invocation {
+        Ok(ChainZone::Forward(between))
+    } else {
+        Ok(ChainZone::Backward(between))
+    }
 }
 
 /// Returns the operation `id`, which must write or read the value of one of a chain's `writes`.
@@ -160,13 +210,13 @@ fn chain_member<'a>(
     Ok(row)
 }
 
-/// Verifies that each of `writes` is the only write of its value in `all`, and replaced the value of the previous one.
-fn verify_chain(writes: &[&OperationRow], all: &[OperationRow]) -> Result<(), CertificateError> {
+/// Verifies that each of `writes` is the only write of its value on the key, and replaced the previous value.
+fn verify_chain(writes: &[&OperationRow], key_history: &[OperationRow]) -> Result<(), CertificateError> {
     for write in writes {
         let Some(Some(value)) = written_state(write) else {
             return Err(CertificateError::NotAWrite(write.id));
         };
-        if count_writes(all, value) != 1 {
+        if count_writes(key_history, value) != 1 {
             return Err(CertificateError::RepeatedValue { id: write.id, value });
         }
     }

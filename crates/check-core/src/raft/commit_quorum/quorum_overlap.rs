@@ -5,7 +5,7 @@
 use super::{CommitQuorum, Configuration, find_without_majority};
 use crate::raft::{ClusterState, LeaderId, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
-use schism_trace::{Event, HostSet, LogPosition};
+use schism_trace::{Event, HostId, HostSet, LogPosition};
 
 impl CommitQuorum {
     /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper,
@@ -52,22 +52,8 @@ impl CommitQuorum {
         before: &ClusterState,
     ) -> Option<Violation> {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
-
-        // Search from the newest index. Several leaders may each have created a configuration at one index.
-        for (index, configurations) in self.configurations.iter().rev() {
-            let mut voter_sets = configurations.iter().flat_map(|known| &known.voters);
-            if voter_sets.any(|voters| voters.contains(winner.node)) {
-                return None;
-            }
-
-            // The last configuration that counts is the newest committed one before the active one.
-            let committed_creator = before.committed.get(index).map(|entry| entry.leader);
-            let is_committed = configurations
-                .iter()
-                .any(|known| Some(known.leader) == committed_creator);
-            if *index < active_index && is_committed {
-                break;
-            }
+        if self.is_recent_voter(winner.node, active_index, before) {
+            return None;
         }
 
         let finding = QuorumViolation::ElectedNonVoter {
@@ -81,6 +67,26 @@ impl CommitQuorum {
             &[winner.term],
             finding,
         ))
+    }
+
+    /// Returns `true` if `node` is a voter in the newest committed configuration before `active_index`, or a later one.
+    fn is_recent_voter(&self, node: HostId, active_index: u64, before: &ClusterState) -> bool {
+        // Search from the newest index. Several leaders may each have created a configuration at one index.
+        for (index, configurations) in self.configurations.iter().rev() {
+            let mut voter_sets = configurations.iter().flat_map(|known| &known.voters);
+            if voter_sets.any(|voters| voters.contains(node)) {
+                return true;
+            }
+
+            let committed_creator = before.committed.get(index).map(|entry| entry.leader);
+            let is_committed = configurations
+                .iter()
+                .any(|known| Some(known.leader) == committed_creator);
+            if *index < active_index && is_committed {
+                break;
+            }
+        }
+        false
     }
 
     /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
@@ -118,27 +124,7 @@ impl CommitQuorum {
         if !is_own_entry {
             return None;
         }
-        let (old_index, old) = self.active_configuration(event.host, before)?;
-        if old_index >= at.index {
-            return None;
-        }
-
-        let old_position = old.leader.position(old_index);
-        let is_initial = old_index == 0;
-        let is_known_committed = is_initial || old.applied.is_some() || before.committed.contains_key(&old_index);
-
-        let problem = if !quorums_overlap(old, voters) {
-            ChangeProblem::DisjointMajorities {
-                from: *old.voters.first()?,
-                to: *voters.first()?,
-            }
-        } else if !is_known_committed && self.missing_quorum(event.host, old_position, before).is_some() {
-            ChangeProblem::PreviousUncommitted { index: old_index }
-        } else if !self.has_committed_own_entry(leader, before) {
-            ChangeProblem::NoCommitInTerm
-        } else {
-            return None;
-        };
+        let problem = self.find_change_problem(leader, at.index, voters, before)?;
 
         let finding = QuorumViolation::UnsafeChange {
             time: Seconds(event.time),
@@ -152,6 +138,39 @@ impl CommitQuorum {
             &[leader.term],
             finding,
         ))
+    }
+
+    /// Returns the first rule that `leader` breaks by changing its active configuration to `voters` at `new_index`.
+    fn find_change_problem(
+        &self,
+        leader: LeaderId,
+        new_index: u64,
+        voters: &[HostSet],
+        before: &ClusterState,
+    ) -> Option<ChangeProblem> {
+        let (old_index, old) = self.active_configuration(leader.node, before)?;
+        if new_index <= old_index {
+            return None;
+        }
+
+        if !quorums_overlap(old, voters) {
+            return Some(ChangeProblem::DisjointMajorities {
+                from: *old.voters.first()?,
+                to: *voters.first()?,
+            });
+        }
+
+        let old_position = old.leader.position(old_index);
+        let is_initial = old_index == 0;
+        let is_known_committed = is_initial || old.applied.is_some() || before.committed.contains_key(&old_index);
+        if !is_known_committed && self.missing_quorum(leader.node, old_position, before).is_some() {
+            return Some(ChangeProblem::PreviousUncommitted { index: old_index });
+        }
+
+        if !self.has_committed_own_entry(leader, before) {
+            return Some(ChangeProblem::NoCommitInTerm);
+        }
+        None
     }
 }
 

@@ -112,23 +112,23 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
     check_granted_vote(event, term, vote, before, seen)
 }
 
-/// Checks that the candidate `vote` has asked the node for its vote in `term`, and has a log that is at least as up to
-/// date as the node's.
+/// Checks that `candidate` has asked the node for its vote in `term`, and has a log that is at least as up to date as
+/// the node's.
 fn check_granted_vote(
     event: &Event,
     term: u64,
-    vote: HostId,
+    candidate: HostId,
     before: &ClusterState,
     seen: &Observations,
 ) -> Option<Violation> {
     // Any message from that term or a later one may have been the request.
-    let heard_term = seen.node(event.host).heard_terms.get(&vote);
+    let heard_term = seen.node(event.host).heard_terms.get(&candidate);
     let was_asked = heard_term.is_some_and(|heard| *heard >= term);
-    let theirs = match seen.campaigns.get(&LeaderId { term, node: vote }) {
+    let theirs = match seen.campaigns.get(&LeaderId { term, node: candidate }) {
         Some(&log_end) if was_asked => log_end,
         _ => {
-            let action = ElectionAction::VotedUnasked { vote, term };
-            return CURRENT_REQUEST.broken(event, &[vote], action);
+            let action = ElectionAction::VotedUnasked { vote: candidate, term };
+            return CURRENT_REQUEST.broken(event, &[candidate], action);
         }
     };
 
@@ -137,14 +137,14 @@ fn check_granted_vote(
         return None;
     }
     let action = ElectionAction::VotedForStaleLog {
-        vote,
+        vote: candidate,
         term,
         their_index: theirs.index,
         their_term: theirs.term,
         own_index: ours.index,
         own_term: ours.term,
     };
-    UP_TO_DATE.broken(event, &[vote], action)
+    UP_TO_DATE.broken(event, &[candidate], action)
 }
 
 /// Checks that a node may become the leader of `term`.

@@ -37,6 +37,25 @@ pub(super) struct Process {
 }
 
 impl Process {
+    /// Records the facts of a message from `from` that hold regardless of the term of the process.
+    fn hear(&mut self, from: HostId, facts: &MessageFacts) {
+        raise(&mut self.heard_terms, from, facts.sender_term);
+        raise(&mut self.heard_until, from, facts.sent_at);
+        // A round trip started when the process sent the newest message that the sender had received.
+        raise(&mut self.round_trip_starts, from, facts.heard_until);
+
+        self.last_heard_term = facts.sender_term;
+        self.heard_commit = self.heard_commit.max(facts.sender_commit);
+    }
+
+    /// Counts an outdated round if the process sent `request` as leader of its current term, and `response` comes from
+    /// a higher term.
+    fn count_outdated_round(&mut self, request: &MessageFacts, response: &MessageFacts) {
+        if request.leader_term == Some(self.term) && response.sender_term > self.term {
+            self.outdated_rounds = self.outdated_rounds.max(request.outdated_rounds + 1);
+        }
+    }
+
     /// Returns the latest time since which the process has started and completed round trips to `peers` other nodes.
     fn newest_round(&self, peers: usize) -> Option<ScenarioTime> {
         let starts = || self.round_trip_starts.values().copied();
@@ -140,26 +159,14 @@ impl Observations {
     /// Applies an event of a node, given the cluster state just before it.
     pub(super) fn apply(&mut self, event: &Event, before: &ClusterState) {
         let host = event.host;
-        let process = &mut self.processes[host.index()];
-        let ends_leadership = matches!(event.kind, EventKind::Role { .. } | EventKind::Crash);
-        if ends_leadership && let Some(term) = process.leader_term {
-            process.leader_term = None;
-            self.final_logs.insert(term, before.node(host).clone());
+        if matches!(event.kind, EventKind::Role { .. } | EventKind::Crash) {
+            self.end_leadership(host, before);
         }
 
+        let process = &mut self.processes[host.index()];
         match event.kind {
             EventKind::Vote { term, candidate, .. } => self.record_vote(host, term, candidate, before),
-            EventKind::Role { role, term, .. } => {
-                process.is_candidate = role == Role::Candidate;
-                if role == Role::Leader {
-                    process.leader_term = Some(term);
-                    process.elected_at = event.time;
-                    self.leaders.insert(term, host);
-                } else if role == Role::Candidate {
-                    let candidate = LeaderId { term, node: host };
-                    self.campaigns.insert(candidate, before.node(host).log_end());
-                }
-            }
+            EventKind::Role { role, term, .. } => self.record_role(event, role, term, before),
             EventKind::Append { at, .. } => {
                 self.created_at.entry(at).or_insert(event.time);
             }
@@ -181,6 +188,28 @@ impl Observations {
             }
             EventKind::Wipe => self.records[host.index()].promised_vote = None,
             _ => {}
+        }
+    }
+
+    /// If `host` is a leader, ends its leadership and keeps its final log.
+    fn end_leadership(&mut self, host: HostId, before: &ClusterState) {
+        let ended_term = self.processes[host.index()].leader_term.take();
+        if let Some(term) = ended_term {
+            self.final_logs.insert(term, before.node(host).clone());
+        }
+    }
+
+    fn record_role(&mut self, event: &Event, role: Role, term: u64, before: &ClusterState) {
+        let host = event.host;
+        let process = &mut self.processes[host.index()];
+        process.is_candidate = role == Role::Candidate;
+        if role == Role::Leader {
+            process.leader_term = Some(term);
+            process.elected_at = event.time;
+            self.leaders.insert(term, host);
+        } else if role == Role::Candidate {
+            let candidate = LeaderId { term, node: host };
+            self.campaigns.insert(candidate, before.node(host).log_end());
         }
     }
 
@@ -229,16 +258,10 @@ impl Observations {
             self.record_match(from, receiver_term, cluster);
         }
 
-        // Other nodes may depend on a leader's vote for itself, and on a vote for a candidate in an undecided election.
-        let sender = &self.processes[from.index()];
-        let record = &mut self.records[from.index()];
-        let term = sender.term;
-        if sender.leader_term.is_some() {
-            record.promised_vote = Some(LeaderId { term, node: from });
-        } else if sender.vote == Some(to) && !self.leaders.contains_key(&sender.term) {
-            record.promised_vote = Some(LeaderId { term, node: to });
-        }
+        self.record_promised_vote(from, to);
 
+        let sender = &self.processes[from.index()];
+        let record = &self.records[from.index()];
         MessageFacts {
             sent_at: event.time,
             heard_until: sender.heard_until.get(&to).copied().unwrap_or(ScenarioTime::ZERO),
@@ -256,6 +279,19 @@ impl Observations {
         }
     }
 
+    /// Records the vote of `from` on which other nodes may depend once it has sent a message to `to`: a leader's vote
+    /// for itself, or a vote for `to` in an undecided election.
+    fn record_promised_vote(&mut self, from: HostId, to: HostId) {
+        let sender = &self.processes[from.index()];
+        let record = &mut self.records[from.index()];
+        let term = sender.term;
+        if sender.leader_term.is_some() {
+            record.promised_vote = Some(LeaderId { term, node: from });
+        } else if sender.vote == Some(to) && !self.leaders.contains_key(&sender.term) {
+            record.promised_vote = Some(LeaderId { term, node: to });
+        }
+    }
+
     /// Adds the facts of `message` to what `host` can know about its sender.
     fn record_delivery(&mut self, host: HostId, message: MessageId) {
         let Some(facts) = self.messages.get(&message) else {
@@ -263,14 +299,7 @@ impl Observations {
         };
         let process = &mut self.processes[host.index()];
         let from = message.host;
-
-        raise(&mut process.heard_terms, from, facts.sender_term);
-        raise(&mut process.heard_until, from, facts.sent_at);
-        // A round trip started when `host` sent the newest message that the sender had received.
-        raise(&mut process.round_trip_starts, from, facts.heard_until);
-
-        process.last_heard_term = facts.sender_term;
-        process.heard_commit = process.heard_commit.max(facts.sender_commit);
+        process.hear(from, facts);
 
         // With the leader itself, half of the nodes make a majority.
         if process.leader_term.is_some()
@@ -288,14 +317,12 @@ impl Observations {
         }
         raise(&mut process.acknowledged, from, facts.matched);
 
-        // A response from a higher term to a request that the process sent as leader completes an outdated round.
+        // The message is a response if one that `host` sent has caused it.
         if let Some(cause) = facts.cause
             && cause.host == host
             && let Some(request) = self.messages.get(&cause)
-            && request.leader_term == Some(process.term)
-            && facts.sender_term > process.term
         {
-            process.outdated_rounds = process.outdated_rounds.max(request.outdated_rounds + 1);
+            process.count_outdated_round(request, facts);
         }
     }
 }

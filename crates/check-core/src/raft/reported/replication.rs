@@ -57,29 +57,24 @@ const PERSIST_LOG: Rule = Rule {
 /// Returns the rule that `event` breaks, if any.
 pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
+    if !node.has_reported {
+        // A new process first reports what it recovered from disk, and ends with its vote.
+        return match event.kind {
+            EventKind::Vote { term, .. } => check_recovery(event, term, before, seen),
+            _ => None,
+        };
+    }
+
     let is_leader = node.leader_term.is_some();
     // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
     let may_lower_commit_index = node.heard_commit > node.commit_index;
 
     match event.kind {
-        // A new process first reports what it recovered from disk, and ends with its vote.
-        EventKind::Vote { term, .. } if !node.has_reported => check_recovery(event, term, before, seen),
-        _ if !node.has_reported => None,
         EventKind::Truncate { from } if is_leader => {
             APPEND_ONLY.broken(event, &[], ReplicationAction::TruncatedAsLeader { from })
         }
-        EventKind::Append { at, .. } if is_leader => {
-            if at.term == node.term {
-                return None;
-            }
-
-            let action = ReplicationAction::AppendedOtherTerm {
-                entry_term: at.term,
-                term: node.term,
-            };
-            APPEND_ONLY.broken(event, &[], action)
-        }
         EventKind::Truncate { from } => check_truncation(event, from, before, seen),
+        EventKind::Append { at, .. } if is_leader => check_leader_append(event, at.term, node.term),
         EventKind::Append { at, .. } => check_append(event, at, before, seen),
         EventKind::Progress {
             follower, match_index, ..
@@ -96,6 +91,14 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
         }
         _ => None,
     }
+}
+
+/// Checks that the leader of `term` appends an entry of that term.
+fn check_leader_append(event: &Event, entry_term: u64, term: u64) -> Option<Violation> {
+    if entry_term == term {
+        return None;
+    }
+    APPEND_ONLY.broken(event, &[], ReplicationAction::AppendedOtherTerm { entry_term, term })
 }
 
 fn check_match_index(event: &Event, follower: HostId, match_index: u64, seen: &Observations) -> Option<Violation> {

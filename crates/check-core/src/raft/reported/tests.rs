@@ -283,25 +283,23 @@ fn log_follows_only_the_current_leader() {
 
 #[test]
 fn commit_index_may_decrease_only_as_in_figure_2() {
-    let extend = |run: Run, index| {
-        let entry = append(at(TERM_1, N1, index), index);
-        let run = run.then(N1, entry).acknowledge(N2, entry).acknowledge(N3, entry);
-        run.then(
-            N1,
-            EventKind::Commit {
-                upto: at(TERM_1, N1, index),
-            },
-        )
+    let commit_upto = |index| EventKind::Commit {
+        upto: at(TERM_1, N1, index),
     };
-    let run = extend(Run::new().replicate(&[N2, N3]), 2).message(N1, N2).then(
-        N2,
-        EventKind::Commit {
-            upto: at(TERM_1, N1, 2),
-        },
-    );
+    let leader_commits_and_tells_n2 = |run: Run, index| {
+        let entry = append(at(TERM_1, N1, index), index);
+        run.then(N1, entry)
+            .acknowledge(N2, entry)
+            .acknowledge(N3, entry)
+            .then(N1, commit_upto(index))
+            .message(N1, N2)
+    };
+    let first_replicated = Run::new().replicate(&[N2, N3]);
+    let n2_at_index_2 = leader_commits_and_tells_n2(first_replicated, 2).then(N2, commit_upto(2));
 
-    run.clone().commit(N2).breaks("lowered its commit index");
-    extend(run, 3).message(N1, N2).commit(N2).passes();
+    // `commit` takes n2 back to index 1, which is allowed only once it has heard of a commit index above its own.
+    n2_at_index_2.clone().commit(N2).breaks("lowered its commit index");
+    leader_commits_and_tells_n2(n2_at_index_2, 3).commit(N2).passes();
 }
 
 #[test]

@@ -88,35 +88,42 @@ impl OrderValidator {
 
     /// Records a conflict if an invocation is older than a completion on an earlier line, or the other way round.
     fn observe_time(&mut self, line: usize, kind: EventType, time: Timestamp) {
-        let is_completion = kind != EventType::Invoke;
-        let (latest_of_kind, latest_of_other_kind) = if is_completion {
-            (&mut self.latest_completion, &self.latest_invocation)
-        } else {
-            (&mut self.latest_invocation, &self.latest_completion)
-        };
-
-        if let Some(other) = latest_of_other_kind
-            && other.time > time
-            && self.time_conflict.is_none()
-        {
-            let other_line = other.line;
-            let (other_verb, verb) = if is_completion {
-                ("starts", "ends")
-            } else {
-                ("ends", "starts")
-            };
-            let reason = format!(
-                "ambiguous event order: the timestamps show that this operation {verb} before the one on line \
-                 {other_line} {other_verb}, but the lines are in the opposite order; sort the events by time if \
-                 all clients shared a clock (for JSON Lines: `jq -sc 'sort_by(.time)[]'`), or remove the \
-                 timestamps if the lines are in order"
-            );
-            self.time_conflict = Some(FormatError::new(line, reason));
+        if self.time_conflict.is_none() {
+            self.time_conflict = self.find_time_conflict(line, kind, &time);
         }
 
+        let latest_of_kind = match kind {
+            EventType::Invoke => &mut self.latest_invocation,
+            _ => &mut self.latest_completion,
+        };
         if latest_of_kind.as_ref().is_none_or(|latest| latest.time < time) {
             *latest_of_kind = Some(TimedLine { time, line });
         }
+    }
+
+    /// Compares the time of an invocation with that of the latest completion, or the other way round.
+    fn find_time_conflict(&self, line: usize, kind: EventType, time: &Timestamp) -> Option<FormatError> {
+        let is_invocation = kind == EventType::Invoke;
+        let other = if is_invocation {
+            self.latest_completion.as_ref()?
+        } else {
+            self.latest_invocation.as_ref()?
+        };
+        if other.time <= *time {
+            return None;
+        }
+
+        let order = if is_invocation {
+            format!("starts before the one on line {} ends", other.line)
+        } else {
+            format!("ends before the one on line {} starts", other.line)
+        };
+        let reason = format!(
+            "ambiguous event order: the timestamps show that this operation {order}, but the lines are in the \
+             opposite order; sort the events by time if all clients shared a clock (for JSON Lines: \
+             `jq -sc 'sort_by(.time)[]'`), or remove the timestamps if the lines are in order"
+        );
+        Some(FormatError::new(line, reason))
     }
 
     /// Returns `true` if index order differs from line order.
@@ -152,7 +159,12 @@ pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<Raw
     }
     sorted.sort_by_key(|(index, _)| *index);
 
-    // Two client events with the same index have no known order.
+    check_distinct_indices(&sorted)?;
+    Ok(sorted.into_iter().map(|(_, event)| event).collect())
+}
+
+/// Rejects two client events with the same index, because they have no known order.
+fn check_distinct_indices(sorted: &[(i64, RawEvent<'_>)]) -> Result<(), FormatError> {
     let client_events = || sorted.iter().filter(|(_, event)| !event.is_nemesis());
     for ((previous_index, previous), (index, event)) in client_events().zip(client_events().skip(1)) {
         if previous_index == index {
@@ -164,6 +176,5 @@ pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<Raw
             return Err(FormatError::new(event.line, reason));
         }
     }
-
-    Ok(sorted.into_iter().map(|(_, event)| event).collect())
+    Ok(())
 }

@@ -161,15 +161,7 @@ impl<'a> EventFields<'a> {
             None if is_nemesis => EventType::Info,
             None => return Err(invalid(":type must be :invoke, :ok, :fail or :info")),
         };
-        let time = match &self.time {
-            // Jepsen uses -1 for a missing time.
-            Edn::Integer(-1) => None,
-            Edn::Integer(nanos) => {
-                let nanos = u64::try_from(*nanos).map_err(|_| invalid(":time is negative"))?;
-                Some(ScenarioTime::from_nanos(nanos))
-            }
-            _ => None,
-        };
+        let time = self.parse_time(line)?;
         let position = self.take_position();
         let f = match self.f {
             Some(f) if f.starts_with(':') => Cow::Owned(f[1..].to_owned()),
@@ -191,6 +183,17 @@ impl<'a> EventFields<'a> {
             failure: self.failure,
         };
         Ok((position, event))
+    }
+
+    /// Returns the time of the event, if `:time` is an integer number of nanoseconds.
+    fn parse_time(&self, line: usize) -> Result<Option<ScenarioTime>, FormatError> {
+        match self.time {
+            // Jepsen uses -1 for a missing time.
+            Edn::Integer(-1) => Ok(None),
+            Edn::Integer(nanos @ 0..) => Ok(Some(ScenarioTime::from_nanos(nanos as u64))),
+            Edn::Integer(_) => Err(FormatError::new(line, ":time is negative")),
+            _ => Ok(None),
+        }
     }
 
     /// Returns the fields that can order events. A negative index is ignored, and `time` overrides `timestamp`.

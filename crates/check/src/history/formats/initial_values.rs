@@ -84,14 +84,15 @@ impl InitialValue {
             text: text.to_owned(),
             rest: rest.to_owned(),
         };
-        let value = rest.strip_prefix('=').ok_or_else(|| trailing(rest))?;
-        match parse_scalar(value)? {
-            (value, "") => Ok(InitialValue {
-                key: Some(first),
-                value,
-            }),
-            (_, rest) => Err(trailing(rest)),
+        let value_text = rest.strip_prefix('=').ok_or_else(|| trailing(rest))?;
+        let (value, after_value) = parse_scalar(value_text)?;
+        if !after_value.is_empty() {
+            return Err(trailing(after_value));
         }
+        Ok(InitialValue {
+            key: Some(first),
+            value,
+        })
     }
 
     /// Adds initial values to a history. A value for a specific key overrides the value for all keys.
@@ -103,21 +104,9 @@ impl InitialValue {
         used_keys.sort_unstable();
         used_keys.dedup();
 
-        let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
-        for initial in initial_values {
-            let Some(name) = &initial.key else { continue };
-            let is_used = |key: &u32| used_keys.binary_search(key).is_ok();
-            let Some(key) = key_id(&columns.interned, name).filter(is_used) else {
-                return Err(InitialValueError::UnknownKey(name.clone()));
-            };
+        let mut by_key = values_by_key(initial_values, &used_keys, &mut columns.interned)?;
 
-            let value = value_id(&mut columns.interned, &initial.value);
-            let earlier = by_key.insert(key, value);
-            if earlier.is_some() {
-                return Err(InitialValueError::RepeatedKey(name.clone()));
-            }
-        }
-
+        // A value without a key is the default for all other keys.
         let mut defaults = initial_values.iter().filter(|initial| initial.key.is_none());
         if let Some(initial) = defaults.next() {
             let value = value_id(&mut columns.interned, &initial.value);
@@ -132,6 +121,29 @@ impl InitialValue {
         columns.add_initial_values(&by_key.into_iter().collect::<Vec<_>>());
         Ok(())
     }
+}
+
+/// Interns the initial values that name a key, and returns their IDs by key. `used_keys` must be sorted.
+fn values_by_key(
+    initial_values: &[InitialValue],
+    used_keys: &[u32],
+    table: &mut InternTable,
+) -> Result<BTreeMap<u32, u64>, InitialValueError> {
+    let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
+    for initial in initial_values {
+        let Some(name) = &initial.key else { continue };
+        let is_used = |key: &u32| used_keys.binary_search(key).is_ok();
+        let Some(key) = key_id(table, name).filter(is_used) else {
+            return Err(InitialValueError::UnknownKey(name.clone()));
+        };
+
+        let value = value_id(table, &initial.value);
+        let earlier = by_key.insert(key, value);
+        if earlier.is_some() {
+            return Err(InitialValueError::RepeatedKey(name.clone()));
+        }
+    }
+    Ok(by_key)
 }
 
 fn key_id(table: &InternTable, name: &InternedValue) -> Option<u32> {
@@ -185,10 +197,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_typed_values_and_rejects_invalid_input() {
-        let other = |text: &str| InternedValue::Other(text.to_owned());
-        let text = |text: &str| InternedValue::Text(text.to_owned());
-        let parsed = |text: &str| InitialValue::parse(text).map(|initial| (initial.key, initial.value));
+    fn parses_typed_values() {
+        let other = |literal: &str| InternedValue::Other(literal.to_owned());
+        let text = |content: &str| InternedValue::Text(content.to_owned());
+        let parsed = |input: &str| InitialValue::parse(input).map(|initial| (initial.key, initial.value));
 
         assert_eq!(parsed("0"), Ok((None, other("0"))));
         assert_eq!(parsed("-3"), Ok((None, other("-3"))));
@@ -196,13 +208,19 @@ mod tests {
         assert_eq!(parsed("\"a=b\""), Ok((None, text("a=b"))));
         assert_eq!(parsed("7=:idle"), Ok((Some(other("7")), other(":idle"))));
         assert_eq!(parsed("\"x y\"=\"z\""), Ok((Some(text("x y")), text("z"))));
+    }
 
+    #[test]
+    fn rejects_invalid_input() {
         for invalid in [
             "", "zero", "1.5", "007", "-0", "nil", "7=", "=7", "\"x", "\"x\"y", "1=2=3", "5 6", ":", "- 3",
         ] {
             InitialValue::parse(invalid).expect_err(invalid);
         }
+    }
 
+    #[test]
+    fn displays_values_as_written() {
         for written in ["0", "-3", "\"5\"", "\"a b\"", "7=:idle", "\"x\"=\"z\""] {
             assert_eq!(InitialValue::parse(written).unwrap().to_string(), written);
         }

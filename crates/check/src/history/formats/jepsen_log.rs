@@ -11,6 +11,7 @@ use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
 use super::log_line_filter::{LogFilter, is_acknowledged_operation, log_message};
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory};
+use std::borrow::Cow;
 
 /// The name of the logger that Jepsen uses for events.
 const LOGGER: &[u8] = b"jepsen.util";
@@ -28,29 +29,7 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
     for (line_index, line) in text.split(|byte| *byte == b'\n').enumerate() {
         let rest = &text[next_line_start..];
         next_line_start += line.len() + 1;
-
-        // The filter checks a value that spans several lines when it sees the first of them.
-        let is_already_checked = line_index < parser.filter.skip_until;
-        if is_already_checked || line.trim_ascii().is_empty() {
-            continue;
-        }
-        let Some(event_line) = split_event(line) else {
-            parser.skip_line(line_index, line, rest)?;
-            continue;
-        };
-
-        let line_number = line_index + 1;
-        let lacks_line_break = line.len() == rest.len();
-        if lacks_line_break && may_be_truncated(event_line.rest) {
-            let reason = "the last line is unterminated, so its value may be truncated; if the value is complete, add \
-                          a line break";
-            return Err(FormatError::new(line_number, reason));
-        }
-
-        let ends_with_error = parse_event(line_number, event_line, &mut parser.builder)?;
-        // The text of an error may continue on the following lines.
-        parser.is_free_text = ends_with_error;
-        parser.has_events = true;
+        parser.read_line(line_index, line, rest)?;
     }
 
     parser.builder.finish()
@@ -69,6 +48,32 @@ struct LogParser {
 }
 
 impl LogParser {
+    /// Adds the event on `line`, or checks that the line can be skipped. `input_from_line` starts with `line`.
+    fn read_line(&mut self, line_index: usize, line: &[u8], input_from_line: &[u8]) -> Result<(), FormatError> {
+        // The filter checks a value that spans several lines when it sees the first of them.
+        let is_already_checked = line_index < self.filter.skip_until;
+        if is_already_checked || line.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let Some(event_line) = split_event(line) else {
+            return self.skip_line(line_index, line, input_from_line);
+        };
+
+        let line_number = line_index + 1;
+        let lacks_line_break = line.len() == input_from_line.len();
+        if lacks_line_break && may_be_truncated(event_line.rest) {
+            let reason = "the last line is unterminated, so its value may be truncated; if the value is complete, add \
+                          a line break";
+            return Err(FormatError::new(line_number, reason));
+        }
+
+        let ends_with_error = parse_event(line_number, event_line, &mut self.builder)?;
+        // The text of an error may continue on the following lines.
+        self.is_free_text = ends_with_error;
+        self.has_events = true;
+        Ok(())
+    }
+
     /// Checks that `line`, which is not an event, can be skipped. `rest` is the input from its start.
     fn skip_line(&mut self, line_index: usize, line: &[u8], rest: &[u8]) -> Result<(), FormatError> {
         let line_number = line_index + 1;
@@ -249,27 +254,34 @@ fn parse_process(text: &[u8]) -> Result<Option<Edn>, FormatError> {
     Ok(first_value)
 }
 
-/// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
-fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
+/// Reads the type of the event on `line`, and the name of its operation.
+fn read_type_and_name<'a>(reader: &mut EdnReader<'a>, line: usize) -> Result<(EventType, Cow<'a, str>), FormatError> {
     let at_line = |error: FormatError| FormatError { line, ..error };
     let invalid = |reason: &str| FormatError::new(line, reason);
 
-    let process = parse_process(event_line.process).map_err(at_line)?;
-    let process = process.ok_or_else(|| invalid("the process is missing"))?;
+    let type_name = reader.read_name().map_err(at_line)?;
+    let Some(kind) = type_name.as_deref().and_then(EventType::parse) else {
+        return Err(invalid("expected :invoke, :ok, :fail or :info after the process"));
+    };
+
+    let missing_name = || invalid("expected the operation's name after the type");
+    if !reader.has_more().map_err(at_line)? {
+        return Err(missing_name());
+    }
+    let name = reader.read_name().map_err(at_line)?.ok_or_else(missing_name)?;
+    Ok((kind, name))
+}
+
+/// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
+fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
+    let at_line = |error: FormatError| FormatError { line, ..error };
+    let Some(process) = parse_process(event_line.process).map_err(at_line)? else {
+        return Err(FormatError::new(line, "the process is missing"));
+    };
 
     // The rest of the line is `type operation [value [error text]]`.
     let mut reader = EdnReader::new(event_line.rest);
-    let type_name = reader.read_name().map_err(at_line)?;
-    let kind = type_name.as_deref().and_then(EventType::parse);
-    let kind = kind.ok_or_else(|| invalid("expected :invoke, :ok, :fail or :info after the process"))?;
-
-    let f = if reader.has_more().map_err(at_line)? {
-        reader.read_name().map_err(at_line)?
-    } else {
-        None
-    };
-    let f = f.ok_or_else(|| invalid("expected the operation's name after the type"))?;
-
+    let (kind, f) = read_type_and_name(&mut reader, line)?;
     let (value, error_text) = match reader.next() {
         Ok(value) => (value, reader.rest().trim_ascii()),
         // Nemesis values do not have to be parseable.

@@ -113,30 +113,39 @@ fn call_fields(interned: &InternTable, row: &OperationRow, phase: Phase) -> Call
     };
     let cas_arguments = |expected, new| format!("[{} {}]", to_edn(expected), to_edn(Some(new)));
     let has_result = phase == Phase::Completion && row.completion == CompletionType::Ok;
+    let fields = |f, value| CallFields {
+        f,
+        value,
+        extra: String::new(),
+    };
+    let read = |found: Option<u64>| fields("read", to_edn(if has_result { found } else { None }));
 
-    let extra = match row.call {
+    match row.call {
+        RegisterCall::Get(found) => read(found),
+        RegisterCall::Put(new) => fields("write", to_edn(Some(new))),
+        RegisterCall::Append(new) => fields("append", to_edn(Some(new))),
+        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => fields("write", to_edn(None)),
+        RegisterCall::DeleteWithResult { found: false } => read(None),
         RegisterCall::CasMismatch {
             expected,
             new,
-            found: Some(_),
-        } => format!(", :cas {}", cas_arguments(expected, new)),
-        RegisterCall::CasMismatch { found: None, .. } if has_result => ", :error :precondition-failed".to_owned(),
-        _ => String::new(),
-    };
-
-    let (f, value) = match row.call {
-        RegisterCall::Get(found) | RegisterCall::CasMismatch { found: Some(found), .. } => {
-            ("read", to_edn(if has_result { found } else { None }))
-        }
-        RegisterCall::Put(new) => ("write", to_edn(Some(new))),
-        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => ("write", to_edn(None)),
-        RegisterCall::DeleteWithResult { found: false } => ("read", to_edn(None)),
+            found: Some(found),
+        } => CallFields {
+            extra: format!(", :cas {}", cas_arguments(expected, new)),
+            ..read(found)
+        },
+        RegisterCall::CasMismatch {
+            expected,
+            new,
+            found: None,
+        } if has_result => CallFields {
+            extra: ", :error :precondition-failed".to_owned(),
+            ..fields("cas", cas_arguments(expected, new))
+        },
         RegisterCall::Cas { expected, new } | RegisterCall::CasMismatch { expected, new, .. } => {
-            ("cas", cas_arguments(expected, new))
+            fields("cas", cas_arguments(expected, new))
         }
-        RegisterCall::Append(new) => ("append", to_edn(Some(new))),
-    };
-    CallFields { f, value, extra }
+    }
 }
 
 fn format_interned(interned: &InternedValue) -> String {

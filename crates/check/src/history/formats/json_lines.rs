@@ -203,23 +203,10 @@ impl<'a> JsonOperation<'a> {
 
     /// Validates the fields and converts them to a row, whose ID is `next_id` unless the line has its own.
     fn row(&self, next_id: u64, interner: &mut Interner) -> Result<OperationRow, LineError> {
-        let completion = match self.status.text("status")? {
-            "ok" => CompletionType::Ok,
-            "info" => CompletionType::Info,
-            "fail" => CompletionType::Fail,
-            other => return Err(LineError::UnknownStatus(other.to_owned())),
-        };
-
-        let start = self.start.number("start")?.ok_or(LineError::Missing("start"))?;
-        let start = ScenarioTime::from_nanos(start);
-        let reported_end = self.end.number("end")?.map(ScenarioTime::from_nanos);
-        let end = match (completion, reported_end) {
-            (CompletionType::Info, _) => ScenarioTime::NEVER,
-            (_, Some(end)) if end < start => return Err(LineError::EndBeforeStart { start, end }),
-            (_, Some(end)) => end,
-            (CompletionType::Ok, None) => return Err(LineError::MissingEnd),
-            (CompletionType::Fail, None) => start,
-        };
+        let completion = self.completion()?;
+        let start_ns = self.start.number("start")?.ok_or(LineError::Missing("start"))?;
+        let start = ScenarioTime::from_nanos(start_ns);
+        let end = self.end_time(completion, start)?;
 
         let call = self.call(completion, interner)?;
         if completion == CompletionType::Ok {
@@ -230,14 +217,7 @@ impl<'a> JsonOperation<'a> {
             .key
             .index("key", |interned| interner.key(interned))?
             .ok_or(LineError::Missing("key"))?;
-        let client_field = if self.client == FieldValue::Missing {
-            &self.process
-        } else {
-            &self.client
-        };
-        let client = client_field
-            .index("client", |interned| interner.client(interned))?
-            .unwrap_or(0);
+        let client = self.client_id(interner)?;
         let id = self.id.number("id")?.unwrap_or(next_id);
         let id = u32::try_from(id).map_err(|_| LineError::IdTooLarge(id))?;
 
@@ -250,6 +230,38 @@ impl<'a> JsonOperation<'a> {
             end,
             completion,
         })
+    }
+
+    fn completion(&self) -> Result<CompletionType, LineError> {
+        match self.status.text("status")? {
+            "ok" => Ok(CompletionType::Ok),
+            "info" => Ok(CompletionType::Info),
+            "fail" => Ok(CompletionType::Fail),
+            other => Err(LineError::UnknownStatus(other.to_owned())),
+        }
+    }
+
+    /// Returns the end of the operation. An indeterminate one never ends, and a failed one may omit its end.
+    fn end_time(&self, completion: CompletionType, start: ScenarioTime) -> Result<ScenarioTime, LineError> {
+        let reported_end = self.end.number("end")?.map(ScenarioTime::from_nanos);
+        match (completion, reported_end) {
+            (CompletionType::Info, _) => Ok(ScenarioTime::NEVER),
+            (_, Some(end)) if end < start => Err(LineError::EndBeforeStart { start, end }),
+            (_, Some(end)) => Ok(end),
+            (CompletionType::Ok, None) => Err(LineError::MissingEnd),
+            (CompletionType::Fail, None) => Ok(start),
+        }
+    }
+
+    /// Returns the ID of `client`, or else of `process`, or else 0.
+    fn client_id(&self, interner: &mut Interner) -> Result<u32, LineError> {
+        let client_field = if self.client == FieldValue::Missing {
+            &self.process
+        } else {
+            &self.client
+        };
+        let id = client_field.index("client", |interned| interner.client(interned))?;
+        Ok(id.unwrap_or(0))
     }
 
     /// Checks that no field contradicts the acknowledgement of `call`.
@@ -497,9 +509,9 @@ pub fn write(columns: &ColumnarHistory) -> String {
 
 /// Formats the value of `op`, followed by the fields of that operation.
 fn format_call(interned: &InternTable, row: &OperationRow) -> String {
-    let value = |value: Option<u64>| match value {
+    let value = |id: Option<u64>| match id {
         None => "null".to_owned(),
-        Some(value) => format_id(&interned.values, value, format_interned),
+        Some(id) => format_id(&interned.values, id, format_interned),
     };
 
     match row.call {

@@ -66,12 +66,7 @@ impl LogFilter {
         let (remaining, line_breaks) = self.skip_values(&rest[message_start..], is_event, &describes_event)?;
         let trailing = first_line(remaining).trim_ascii();
 
-        // A prefix may precede a map: `client 3: {"status": "ok", ...}`.
-        if let Some(offset @ 1..) = trailing.iter().position(|byte| *byte == b'{')
-            && let Ok(Some(value)) = reader_for(&trailing[offset..]).next()
-        {
-            check_value(&value, &describes_event)?;
-        }
+        check_map_after_prefix(trailing, &describes_event)?;
 
         // If the last line of a multi-line value has trailing text, examine that line again in full.
         let last_line = line_index + line_breaks;
@@ -119,11 +114,7 @@ impl LogFilter {
             }
 
             line_breaks += reader.line - 1; // the reader starts at line 1
-            let separators = after
-                .iter()
-                .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
-                .count();
-            text = &after[separators..];
+            text = skip_separators(after);
         }
         Ok((text, line_breaks))
     }
@@ -196,6 +187,25 @@ fn starts_with_map(text: &[u8]) -> bool {
     matches!(first, Some(b'{' | b'#'))
 }
 
+/// Checks the map in text such as `client 3: {"status": "ok", ...}`, if there is one after a non-empty prefix.
+fn check_map_after_prefix(text: &[u8], describes_event: &dyn Fn(&str) -> bool) -> Result<(), SkipError> {
+    if let Some(prefix_length) = text.iter().position(|byte| *byte == b'{')
+        && prefix_length > 0
+        && let Ok(Some(map)) = reader_for(&text[prefix_length..]).next()
+    {
+        check_value(&map, describes_event)?;
+    }
+    Ok(())
+}
+
+fn skip_separators(text: &[u8]) -> &[u8] {
+    let separators = text
+        .iter()
+        .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
+        .count();
+    &text[separators..]
+}
+
 /// Removes the bracketed field, thread and logger from the part of a log line that follows its level.
 fn message_after_level(mut rest: &[u8]) -> &[u8] {
     if rest.starts_with(b"[")
@@ -216,9 +226,12 @@ fn message_after_level(mut rest: &[u8]) -> &[u8] {
         return rest;
     };
     let body = rest[separator_start + separator.len()..].trim_ascii_start();
-    let (word, message) = split_word(body);
+    strip_logger_name(body)
+}
 
-    // A logger has a dotted name, such as `jepsen.core`.
+/// Removes the first word of `body` if it is the dotted name of a logger, such as `jepsen.core`.
+fn strip_logger_name(body: &[u8]) -> &[u8] {
+    let (word, message) = split_word(body);
     let is_name_part = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_$".contains(byte);
     let is_logger = word.contains(&b'.') && word[0].is_ascii_alphabetic() && word.iter().all(is_name_part);
     if is_logger { message } else { body }

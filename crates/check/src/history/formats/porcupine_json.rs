@@ -226,17 +226,7 @@ fn parse_call(
             require_result("ok")?;
             require(input, "expected")?;
             let expected = parse_value(input, "expected", interner)?;
-            let new = written?;
-            if output.get("ok") == Some(&Edn::Bool(true)) || completion == CompletionType::Info {
-                return Ok(RegisterCall::Cas { expected, new });
-            }
-
-            // The cas did not match. It may report the value that it found, which is null for an absent key.
-            let found = match output.get("value") {
-                Some(_) => Some(parse_value(output, "value", interner)?),
-                None => None,
-            };
-            Ok(RegisterCall::CasMismatch { expected, new, found })
+            parse_cas_output(expected, written?, output, completion, interner)
         }
         Edn::Integer(DELETE) => match output.get("found") {
             Some(found) => Ok(RegisterCall::DeleteWithResult {
@@ -247,6 +237,26 @@ fn parse_call(
         Edn::Integer(APPEND) => Ok(RegisterCall::Append(written?)),
         _ => Err(OperationError::InvalidOp),
     }
+}
+
+/// Returns the cas that `output` describes. An indeterminate one may have succeeded, so it is not a mismatch.
+fn parse_cas_output(
+    expected: Option<u64>,
+    new: u64,
+    output: &Edn,
+    completion: CompletionType,
+    interner: &mut Interner,
+) -> Result<RegisterCall, OperationError> {
+    if output.get("ok") == Some(&Edn::Bool(true)) || completion == CompletionType::Info {
+        return Ok(RegisterCall::Cas { expected, new });
+    }
+
+    // The cas did not match. It may report the value that it found, which is null for an absent key.
+    let found = match output.get("value") {
+        Some(_) => Some(parse_value(output, "value", interner)?),
+        None => None,
+    };
+    Ok(RegisterCall::CasMismatch { expected, new, found })
 }
 
 /// Returns an error if the output of an acknowledged operation holds anything that `call` does not account for.

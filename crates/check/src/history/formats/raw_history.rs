@@ -246,13 +246,7 @@ impl HistoryBuilder {
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let event = event.normalize_outcome()?;
-
-        // Each event is at least 1 ns later than the last client event, even if its own time is missing or earlier.
-        let earliest = self
-            .last_time
-            .map_or(ScenarioTime::ZERO, |last| last + Duration::from_nanos(1));
-        let reported_time = event.time.unwrap_or(ScenarioTime::ZERO);
-        let now = check_time(event.line, reported_time.max(earliest))?;
+        let now = check_time(event.line, self.next_time(event.time))?;
 
         let f = self.intern(&event.f);
         if event.is_nemesis() {
@@ -266,14 +260,27 @@ impl HistoryBuilder {
         }
 
         self.last_time = Some(now);
-        let process = match &event.process {
-            // A small number is its own ID.
-            &Edn::Integer(number @ 0..) if number < i64::from(super::FIRST_NAME_ID) => number as u32,
-            other => self.processes.client(other.to_interned()),
-        };
+        let process = self.process_id(&event.process);
         match event.kind {
             EventType::Invoke => self.push_invocation(event, process, f, now),
             _ => self.push_completion(event, process, now),
+        }
+    }
+
+    /// Returns the time of the next event, which is at least 1 ns later than the last client event, even if its
+    /// `reported` time is missing or earlier.
+    fn next_time(&self, reported: Option<ScenarioTime>) -> ScenarioTime {
+        let earliest = self
+            .last_time
+            .map_or(ScenarioTime::ZERO, |last| last + Duration::from_nanos(1));
+        reported.unwrap_or(earliest).max(earliest)
+    }
+
+    fn process_id(&mut self, process: &Edn) -> u32 {
+        match process {
+            // A small number is its own ID.
+            &Edn::Integer(number @ 0..) if number < i64::from(super::FIRST_NAME_ID) => number as u32,
+            other => self.processes.client(other.to_interned()),
         }
     }
 
@@ -462,15 +469,24 @@ fn canonicalize(operation: &mut RawOperation) {
 /// Splits the keys off the values if every operation has one. For example, `[7 nil]` is a read of key 7.
 fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), FormatError> {
     let syntax = KeySyntax::detect(operations);
-    let Some(unkeyed) = operations.iter().find(|operation| !syntax.is_keyed(operation)) else {
-        for operation in operations {
-            syntax.split_key(operation)?;
-        }
-        return Ok(());
-    };
+    if let Some(unkeyed) = operations.iter().find(|operation| !syntax.is_keyed(operation)) {
+        return check_no_keyed_query(operations, unkeyed, syntax, unit);
+    }
 
-    // Some operation has no key. That is an error if there is a query of the form `[key nil]`, which occurs only in
-    // histories with keys.
+    for operation in operations {
+        syntax.split_key(operation)?;
+    }
+    Ok(())
+}
+
+/// Checks that a history with an `unkeyed` operation has no query of the form `[key nil]`, which occurs only in
+/// histories with keys.
+fn check_no_keyed_query(
+    operations: &[RawOperation],
+    unkeyed: &RawOperation,
+    syntax: KeySyntax,
+    unit: &str,
+) -> Result<(), FormatError> {
     let is_keyed_query = |operation: &&RawOperation| {
         let ends_with_nil = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
         ends_with_nil && syntax.is_keyed(operation) && QUERY_OPS.contains(&&*operation.f)
@@ -534,13 +550,17 @@ impl KeySyntax {
 
     /// Moves the key out of the `[key value]` argument of `operation`, and out of its result if that repeats the key.
     fn split_key(self, operation: &mut RawOperation) -> Result<(), FormatError> {
-        let Edn::Vector(argument) = std::mem::take(&mut operation.argument) else {
+        let Edn::Vector(pair) = std::mem::take(&mut operation.argument) else {
             return Ok(());
         };
-        let mut argument = argument.into_iter();
-        operation.key = argument.next();
-        operation.argument = argument.next().unwrap_or_default();
+        let mut elements = pair.into_iter();
+        operation.key = elements.next();
+        operation.argument = elements.next().unwrap_or_default();
+        self.strip_result_key(operation)
+    }
 
+    /// Replaces a `[key value]` result with its value. Returns an error if the key is not that of `operation`.
+    fn strip_result_key(self, operation: &mut RawOperation) -> Result<(), FormatError> {
         let Edn::Vector(result) = &mut operation.result else {
             return Ok(());
         };
@@ -552,15 +572,16 @@ impl KeySyntax {
             return Ok(());
         }
 
-        // A different key is rejected. However, a completion other than `:ok` may hold an error such as
-        // `[:timeout "n1"]`, so its pair counts as a key and a value only if it repeats the value.
-        let repeats_value = matches!(result_key, Edn::Integer(_)) && *result_value == operation.argument;
-        let may_be_error = operation.completion != CompletionType::Ok && !repeats_value;
-        if self.is_key(result_key) && !may_be_error {
-            let key = result_key.to_edn_string();
-            let reason = format!("the operation invoked here has a different key, {key}, in its completion");
-            return Err(FormatError::new(operation.line, reason));
+        // A completion other than `:ok` may hold an error such as `[:timeout "n1"]`. Its pair counts as a key and a
+        // value only if it is an integer followed by the argument.
+        let echoes_argument = matches!(result_key, Edn::Integer(_)) && *result_value == operation.argument;
+        let may_be_error = operation.completion != CompletionType::Ok && !echoes_argument;
+        if may_be_error || !self.is_key(result_key) {
+            return Ok(());
         }
-        Ok(())
+
+        let key = result_key.to_edn_string();
+        let reason = format!("the operation invoked here has a different key, {key}, in its completion");
+        Err(FormatError::new(operation.line, reason))
     }
 }

@@ -307,17 +307,11 @@ fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
         return Err(ConversionError::AmbiguousAppend);
     }
 
-    // A register holds no collections. The `[old new]` pair of a cas does not count as one.
     let response = match operation.completion {
         CompletionType::Ok => &operation.result,
         _ => &Edn::Nil,
     };
-    let collection = match (kind, argument) {
-        (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
-        (RegisterOpKind::Cas, _) => None,
-        _ => [argument, response].into_iter().find(|value| value.is_collection()),
-    };
-    if let Some(collection) = collection {
+    if let Some(collection) = find_collection(kind, argument, response) {
         return Err(ConversionError::AmbiguousCollection(collection.clone()));
     }
 
@@ -331,4 +325,13 @@ fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
         });
     }
     Ok(())
+}
+
+/// Finds a value that is a collection, which suggests another model. The `[old new]` pair of a cas does not count.
+fn find_collection<'a>(kind: RegisterOpKind, argument: &'a Edn, response: &'a Edn) -> Option<&'a Edn> {
+    match (kind, argument) {
+        (RegisterOpKind::Cas, Edn::Vector(pair)) => pair.iter().find(|value| value.is_collection()),
+        (RegisterOpKind::Cas, _) => None,
+        _ => [argument, response].into_iter().find(|value| value.is_collection()),
+    }
 }

@@ -105,6 +105,33 @@ struct NonEmptySpan {
     end: u64,
 }
 
+/// Merges the overlapping intervals in which the items are certainly in the queue. `present` must be sorted by
+/// `latest_entry`.
+fn non_empty_spans(present: &[&QueueItem]) -> Vec<NonEmptySpan> {
+    let mut spans: Vec<NonEmptySpan> = Vec::new();
+    for (position, item) in present.iter().enumerate() {
+        match spans.last_mut() {
+            Some(span) if item.latest_entry < span.end => span.end = span.end.max(item.earliest_exit),
+            _ => spans.push(NonEmptySpan {
+                first_item: position,
+                start: item.latest_entry,
+                end: item.earliest_exit,
+            }),
+        }
+    }
+    spans
+}
+
+/// Removes the items that would otherwise never leave the queue, with a drain that is invoked at `start`.
+fn drain_remaining(items: &mut [QueueItem], start: u64) {
+    for item in items {
+        let never_leaves = item.earliest_exit == u64::MAX;
+        if never_leaves {
+            *item = item.taken_from(start);
+        }
+    }
+}
+
 pub(super) struct QueueHistory<'a> {
     timeline: &'a OperationTimeline<'a>,
     ops: &'a QueueOps,
@@ -179,9 +206,9 @@ impl<'a> QueueHistory<'a> {
     }
 
     /// Checks the items for violations. Returns `None` if the search must decide.
-    fn decide(&self, mut items: Vec<QueueItem>) -> Option<ModelVerdict> {
+    fn decide(&self, items: Vec<QueueItem>) -> Option<ModelVerdict> {
         let invalid = |evidence| Some(ModelVerdict::Invalid(vec![evidence]));
-        let Some(evidence) = self.find_contradiction(&items) else {
+        let Some(contradiction) = self.find_contradiction(&items) else {
             return Some(ModelVerdict::Valid);
         };
 
@@ -190,15 +217,27 @@ impl<'a> QueueHistory<'a> {
         let dequeue_starts: Vec<u64> = self.ops.indeterminate_dequeues.iter().map(start).collect();
         let first_drain_start = self.ops.indeterminate_drains.iter().map(start).min();
         let Some(earliest) = dequeue_starts.iter().copied().chain(first_drain_start).min() else {
-            return invalid(evidence);
+            return invalid(contradiction);
         };
 
         // Assume the best case: indeterminate dequeues remove every remaining item as early as possible.
         let best_case: Vec<QueueItem> = items.iter().map(|item| item.taken_from(earliest)).collect();
-        if let Some(evidence) = self.find_contradiction(&best_case) {
-            return invalid(evidence);
+        if let Some(unavoidable) = self.find_contradiction(&best_case) {
+            return invalid(unavoidable);
         }
 
+        self.assign_removals(items, &dequeue_starts, first_drain_start, contradiction)
+    }
+
+    /// Tries to resolve `contradiction` by assigning items to the indeterminate dequeues and the first indeterminate
+    /// drain, which are given by their start times. Returns `None` if the search must decide.
+    fn assign_removals(
+        &self,
+        mut items: Vec<QueueItem>,
+        dequeue_starts: &[u64],
+        first_drain_start: Option<u64>,
+        contradiction: ViolationEvidence,
+    ) -> Option<ModelVerdict> {
         // Each dequeue removes only one item, so give the earliest dequeue to the item that is due first.
         let due_items = self.due_items(&items, first_drain_start);
         for (dequeues_used, (deadline, index)) in due_items.into_iter().enumerate() {
@@ -206,19 +245,14 @@ impl<'a> QueueHistory<'a> {
                 Some(&start) if start <= deadline => items[index] = items[index].taken_from(start),
                 _ => {
                     let dequeues_needed = dequeues_used + 1;
-                    return invalid(self.describe_too_few_dequeues(evidence, dequeues_needed, dequeues_used));
+                    let evidence = self.describe_too_few_dequeues(contradiction, dequeues_needed, dequeues_used);
+                    return Some(ModelVerdict::Invalid(vec![evidence]));
                 }
             }
         }
 
-        // A drain removes all items that remain.
         if let Some(start) = first_drain_start {
-            for item in &mut items {
-                let never_leaves = item.earliest_exit == u64::MAX;
-                if never_leaves {
-                    *item = item.taken_from(start);
-                }
-            }
+            drain_remaining(&mut items, start);
         }
 
         if self.find_contradiction(&items).is_some() {
@@ -240,6 +274,16 @@ impl<'a> QueueHistory<'a> {
     /// Returns the deadline by which each item must be dequeued. Only constraints between pairs of operations are
     /// considered.
     fn deadlines(&self, items: &[QueueItem]) -> Vec<u64> {
+        let limits = self.limits(items);
+        let deadline = |item: &QueueItem| {
+            let first_later = limits.partition_point(|limit| limit.start <= item.latest_entry);
+            limits.get(first_later).map_or(u64::MAX, |limit| limit.deadline)
+        };
+        items.iter().map(deadline).collect()
+    }
+
+    /// Returns the limits in order of their start, each with the earliest deadline among itself and the later ones.
+    fn limits(&self, items: &[QueueItem]) -> Vec<Limit> {
         // Earlier items must leave before a later item does, and before the queue is found empty.
         let of_items = items.iter().map(|item| Limit {
             start: item.earliest_entry,
@@ -258,12 +302,7 @@ impl<'a> QueueHistory<'a> {
             earliest_deadline = earliest_deadline.min(limit.deadline);
             limit.deadline = earliest_deadline;
         }
-
-        let deadline = |item: &QueueItem| {
-            let first_later = limits.partition_point(|limit| limit.start <= item.latest_entry);
-            limits.get(first_later).map_or(u64::MAX, |limit| limit.deadline)
-        };
-        items.iter().map(deadline).collect()
+        limits
     }
 
     /// Returns the first contradiction, assuming that nothing else was enqueued or dequeued.
@@ -332,18 +371,7 @@ impl<'a> QueueHistory<'a> {
             .collect();
         present.sort_by_key(|item| item.latest_entry);
 
-        // Merge overlapping intervals.
-        let mut spans: Vec<NonEmptySpan> = Vec::new();
-        for (position, item) in present.iter().enumerate() {
-            match spans.last_mut() {
-                Some(span) if item.latest_entry < span.end => span.end = span.end.max(item.earliest_exit),
-                _ => spans.push(NonEmptySpan {
-                    first_item: position,
-                    start: item.latest_entry,
-                    end: item.earliest_exit,
-                }),
-            }
-        }
+        let spans = non_empty_spans(&present);
 
         // Look for an operation that lies entirely within one span.
         for &Dequeue { at: operation, .. } in &self.ops.empty {
@@ -357,17 +385,10 @@ impl<'a> QueueHistory<'a> {
         None
     }
 
-    /// Returns a description of Jepsen's weaker `total-queue` model if the history satisfies that model. The model
-    /// requires that every dequeued value was enqueued, and that every acknowledged value is dequeued before the queue
-    /// is found empty.
-    fn weaker_model(&self) -> Option<String> {
+    /// Returns `true` if more values were missing when the queue was last found empty than indeterminate operations can
+    /// have removed.
+    fn has_lost_value(&self, by_value: &[ValueOps]) -> bool {
         let QueueHistory { timeline, ops } = self;
-        let by_value = self.by_value();
-        let is_invented = |value: &ValueOps| value.enqueues.is_empty() && !value.dequeues.is_empty();
-        if by_value.iter().any(is_invented) {
-            return None;
-        }
-
         let last_empty = ops
             .empty
             .iter()
@@ -380,9 +401,18 @@ impl<'a> QueueHistory<'a> {
             .flat_map(|value| &value.enqueues)
             .filter(|enqueue| timeline.end(**enqueue) < last_empty)
             .count();
+
         // An indeterminate dequeue may have removed one of the missing values, and an indeterminate drain all of them.
-        let has_lost_value = ops.indeterminate_drains.is_empty() && missing > ops.indeterminate_dequeues.len();
-        if has_lost_value {
+        ops.indeterminate_drains.is_empty() && missing > ops.indeterminate_dequeues.len()
+    }
+
+    /// Returns a description of Jepsen's weaker `total-queue` model if the history satisfies that model. The model
+    /// requires that every dequeued value was enqueued, and that every acknowledged value is dequeued before the queue
+    /// is found empty.
+    fn weaker_model(&self) -> Option<String> {
+        let by_value = self.by_value();
+        let is_invented = |value: &ValueOps| value.enqueues.is_empty() && !value.dequeues.is_empty();
+        if by_value.iter().any(is_invented) || self.has_lost_value(&by_value) {
             return None;
         }
 
@@ -654,26 +684,10 @@ struct FifoState {
     drain_progress: BTreeMap<usize, u32>,
 }
 
-impl Model for Fifo {
-    type State = FifoState;
-    type Op = Op;
-    /// The dequeued value, or `None` for an empty queue or an enqueue.
-    type Ret = Option<u32>;
-
-    fn initial(&self) -> Self::State {
-        Self::State::default()
-    }
-
-    fn step(&self, state: &FifoState, op: &Op, ret: Option<&Option<u32>>) -> Option<FifoState> {
-        let mut after = state.clone();
-        let part_of_drain = match *op {
-            Op::Enqueue(value) => {
-                after.queue.push_back(value);
-                return Some(after);
-            }
-            Op::Dequeue(part_of_drain) => part_of_drain,
-        };
-
+impl FifoState {
+    /// Returns the state after a dequeue, or `None` if it cannot take effect with the response `ret`.
+    fn after_dequeue(&self, part_of_drain: Option<Dequeue>, ret: Option<&Option<u32>>) -> Option<FifoState> {
+        let mut after = self.clone();
         let out = after.queue.pop_front();
         let is_legal = match ret {
             Some(ret) => *ret == out,
@@ -695,5 +709,27 @@ impl Model for Fifo {
             }
         }
         Some(after)
+    }
+}
+
+impl Model for Fifo {
+    type State = FifoState;
+    type Op = Op;
+    /// The dequeued value, or `None` for an empty queue or an enqueue.
+    type Ret = Option<u32>;
+
+    fn initial(&self) -> Self::State {
+        Self::State::default()
+    }
+
+    fn step(&self, state: &FifoState, op: &Op, ret: Option<&Option<u32>>) -> Option<FifoState> {
+        match *op {
+            Op::Enqueue(value) => {
+                let mut after = state.clone();
+                after.queue.push_back(value);
+                Some(after)
+            }
+            Op::Dequeue(part_of_drain) => state.after_dequeue(part_of_drain, ret),
+        }
     }
 }

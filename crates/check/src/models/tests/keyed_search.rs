@@ -4,48 +4,85 @@ use crate::linearizability::sequential_model::{SearchVerdict, search_linearizati
 use crate::models::{PerKey, Queue, QueueOp, QueueResponse};
 use crate::{Invocation, SearchBudget};
 use schism_trace::time::ScenarioTime;
+use std::ops::Range;
+
+const KEY: u64 = 4;
+const PRODUCER: u32 = 0;
+const CONSUMER: u32 = 1;
+const ITEM_A: u64 = 1;
+const ITEM_B: u64 = 2;
+
+type KeyedCall = Invocation<(u64, QueueOp), QueueResponse>;
+
+fn interval(time_ns: Range<u64>) -> Range<ScenarioTime> {
+    ScenarioTime::from_nanos(time_ns.start)..ScenarioTime::from_nanos(time_ns.end)
+}
+
+fn enqueue(item: u64, time_ns: Range<u64>) -> KeyedCall {
+    Invocation::ok(
+        PRODUCER,
+        interval(time_ns),
+        (KEY, QueueOp::Enqueue(item)),
+        QueueResponse::Enqueued,
+    )
+}
+
+fn indeterminate_enqueue(item: u64, time_ns: Range<u64>) -> KeyedCall {
+    Invocation {
+        ret: None,
+        ..enqueue(item, time_ns)
+    }
+}
+
+fn dequeue(item: u64, time_ns: Range<u64>) -> KeyedCall {
+    Invocation::ok(
+        CONSUMER,
+        interval(time_ns),
+        (KEY, QueueOp::Dequeue),
+        QueueResponse::Item(item),
+    )
+}
+
+fn search(history: &[KeyedCall]) -> Vec<(u64, SearchVerdict)> {
+    search_linearizations(&PerKey(Queue), history, SearchBudget::default())
+}
 
 #[test]
-fn reordering_queue_fails_and_fifo_queue_passes() {
-    const KEY: u64 = 4;
-    const PRODUCER: u32 = 0;
-    const CONSUMER: u32 = 1;
-    const ITEM_A: u64 = 1;
-    const ITEM_B: u64 = 2;
-    let ns = ScenarioTime::from_nanos;
-    let enqueue = |item, time| Invocation::ok(PRODUCER, time, (KEY, QueueOp::Enqueue(item)), QueueResponse::Enqueued);
-    let dequeue = |item| {
-        Invocation::ok(
-            CONSUMER,
-            ns(10)..ns(20),
-            (KEY, QueueOp::Dequeue),
-            QueueResponse::Item(item),
-        )
-    };
-    let search = |history: &[_]| search_linearizations(&PerKey(Queue), history, SearchBudget::default());
+fn item_may_overtake_another_only_if_their_enqueues_overlap() {
+    let sequential = [enqueue(ITEM_A, 0..5), enqueue(ITEM_B, 6..9), dequeue(ITEM_B, 10..20)];
+    assert_eq!(search(&sequential), [(KEY, SearchVerdict::Violation)]);
 
-    // B overtakes A.
-    let mut history = [
-        enqueue(ITEM_A, ns(0)..ns(5)),
-        enqueue(ITEM_B, ns(6)..ns(9)),
-        dequeue(ITEM_B),
-    ];
-    assert_eq!(search(&history), [(KEY, SearchVerdict::Violation)]);
-
-    // If the enqueues overlap, the second can be linearized first. The verdict lists indices into the history.
-    history[0].end = ns(7);
-    assert_eq!(search(&history), [(KEY, SearchVerdict::Linearizable(vec![1, 0, 2]))]);
-
-    // An indeterminate enqueue need not have taken effect.
-    history[0].ret = None;
-    assert!(matches!(search(&history)[..], [(KEY, SearchVerdict::Linearizable(_))]));
-
-    // It did take effect if its item is dequeued.
+    // The verdict lists indices into the history.
+    let overlapping = [enqueue(ITEM_A, 0..7), enqueue(ITEM_B, 6..9), dequeue(ITEM_B, 10..20)];
     assert_eq!(
-        search(&[history[0].clone(), dequeue(ITEM_A)]),
-        [(KEY, SearchVerdict::Linearizable(vec![0, 1]))]
+        search(&overlapping),
+        [(KEY, SearchVerdict::Linearizable(vec![1, 0, 2]))]
     );
+}
 
+#[test]
+fn indeterminate_enqueue_may_or_may_not_take_effect() {
+    let unobserved = [
+        indeterminate_enqueue(ITEM_A, 0..7),
+        enqueue(ITEM_B, 6..9),
+        dequeue(ITEM_B, 10..20),
+    ];
+    assert!(matches!(
+        search(&unobserved)[..],
+        [(KEY, SearchVerdict::Linearizable(_))]
+    ));
+
+    let observed = [indeterminate_enqueue(ITEM_A, 0..7), dequeue(ITEM_A, 10..20)];
+    assert_eq!(search(&observed), [(KEY, SearchVerdict::Linearizable(vec![0, 1]))]);
+}
+
+#[test]
+fn verdict_is_unknown_if_the_budget_runs_out() {
+    let history = [
+        indeterminate_enqueue(ITEM_A, 0..7),
+        enqueue(ITEM_B, 6..9),
+        dequeue(ITEM_B, 10..20),
+    ];
     let tiny_budget = SearchBudget {
         steps: 1,
         ..SearchBudget::default()

@@ -37,7 +37,7 @@ where
     M: Model<Ret: Clone + PartialEq>,
 {
     let mut state = model.initial();
-    let mut last_responses = [None, None, None];
+    let mut last_responses: [Option<M::Ret>; 3] = [None, None, None];
     let mut history = Vec::new();
     let mut writes = Vec::new();
     for position in 0..count {
@@ -53,14 +53,17 @@ where
         let end = ScenarioTime::from_nanos(instant + random.random_range(0..30));
 
         let has_response = random.random_range(0..12) > 0;
-        let takes_effect = has_response || random.random();
-        let mut ret = None;
-        if has_response {
-            ret = Some(execute(&mut state, &op));
-            last_response.clone_from(&ret);
-        } else if takes_effect {
-            execute(&mut state, &op);
-        }
+        let ret = if has_response {
+            let response = execute(&mut state, &op);
+            *last_response = Some(response.clone());
+            Some(response)
+        } else {
+            let takes_effect: bool = random.random();
+            if takes_effect {
+                execute(&mut state, &op);
+            }
+            None
+        };
 
         history.push(Invocation {
             client,

@@ -284,16 +284,15 @@ impl LoadBalancer {
         let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
         let keeps_up = per_s < 0.8 * self.slow_server_capacity() && responds_in_time;
         let is_overloaded_before_window = SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < window.from_s;
-
-        let (lost, rationale) = if keeps_up {
-            (0.0, "the server is slow but keeps up")
-        } else if is_overloaded_before_window {
-            (
-                sent,
-                "the slow server gets more requests than it can handle, so its clients time out before it responds",
-            )
-        } else {
+        if !keeps_up && !is_overloaded_before_window {
             return;
+        }
+
+        let lost = if keeps_up { 0.0 } else { sent };
+        let rationale = if keeps_up {
+            "the server is slow but keeps up"
+        } else {
+            "the slow server gets more requests than it can handle, so its clients time out before it responds"
         };
         let tolerance = if policy.is_hashing() {
             Tolerance::for_proportion(sent, self.requests_per_s * window.duration_s())
@@ -356,12 +355,16 @@ impl LoadBalancer {
 
         let rationale = "the server fails its health checks and is ejected";
         claims.add(ERROR_RATE, name, (0.0, "%"), Absolute(1.0), rationale);
-        if config.policy != BalancingPolicy::LeastConnections {
-            // There are too few errors for a reliable prediction.
-            return;
-        }
 
-        let per_s = sent * self.requests_per_s;
+        // With other policies, there are too few errors for a reliable prediction.
+        if config.policy == BalancingPolicy::LeastConnections {
+            self.predict_errors_until_ejected(name, sent, claims);
+        }
+    }
+
+    /// Predicts the errors of a failing server that gets `sent_fraction` of the requests until it is ejected.
+    fn predict_errors_until_ejected(&self, name: &'static str, sent_fraction: f64, claims: &mut Predictions) {
+        let per_s = sent_fraction * self.requests_per_s;
         let errors = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
         // The phase of the health checks is random.
         let tolerance_width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * errors);
@@ -397,8 +400,8 @@ impl LoadBalancer {
         claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), tolerance, rationale);
     }
 
-    /// Adds the predictions for a crash of the load balancer and for the surge.
-    fn predict_balancer(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
+    /// Adds the prediction for a crash of a load balancer.
+    fn predict_balancer_crash(name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
         let (served, rationale) = match config.balancers {
             1 => (0.0, "the load balancer is a single point of failure"),
             _ => (
@@ -407,12 +410,18 @@ impl LoadBalancer {
             ),
         };
         claims.add(SERVED_BALANCER_DOWN, name, (served, "%"), Absolute(2.0), rationale);
+    }
 
+    /// Predicts whether the load balancers keep up with the surge, unless their load is too close to their capacity.
+    fn predict_surge(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
         let capacity = self.capacity_per_s(config);
         let each_per_s = self.surge_per_s / config.balancers as f64;
         if each_per_s <= 0.95 * capacity {
             let rationale = "each load balancer has enough CPU capacity for its part of the surge";
             claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
+            return;
+        }
+        if each_per_s <= capacity {
             return;
         }
 
@@ -422,7 +431,7 @@ impl LoadBalancer {
         let saturated_s = capacity * max_wait_s / (each_per_s - capacity);
 
         // Predict only if that happens, with a margin of 20 %, before the measurement window at the end of the surge.
-        let is_saturated_before_window = each_per_s > capacity && 1.2 * saturated_s + WINDOW_S <= self.surge_s;
+        let is_saturated_before_window = 1.2 * saturated_s + WINDOW_S <= self.surge_s;
         if is_saturated_before_window {
             let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, \
                 plus the client timeout";
@@ -487,7 +496,8 @@ impl LessonModel for LoadBalancer {
             self.predict_slow(name, config.policy, claims);
             self.predict_failing(name, config, claims);
             self.predict_remapped(name, config.policy, claims);
-            self.predict_balancer(name, config, claims);
+            Self::predict_balancer_crash(name, config, claims);
+            self.predict_surge(name, config, claims);
         }
     }
 

@@ -123,7 +123,7 @@ impl Sim {
             first_server,
         ));
 
-        let path = if config.has_deep_checks {
+        let check_path = if config.has_deep_checks {
             DEEP_CHECK_PATH
         } else {
             SHALLOW_CHECK_PATH
@@ -131,7 +131,7 @@ impl Sim {
         picker.start_checks(
             &host,
             HealthCheck {
-                path,
+                path: check_path,
                 interval: Duration::from_secs_f64(self.params.check_interval_s),
                 failures: self.params.failed_checks,
             },

@@ -97,11 +97,11 @@ async fn serve_connection<F>(
     let protocol = page_config.protocol;
     let task_host = host.clone();
     let service = service_fn(move |request: Request<Incoming>| {
-        let ready = prepare_resource(&task_host, &request, &ready);
+        let preparation = prepare_resource(&task_host, &request, &ready);
         let chunk = page_config.chunk();
         let remaining = page_config.packets_per_resource;
         async move {
-            ready.await;
+            preparation.await;
             Ok::<_, Infallible>(Response::new(ChunkedBody { chunk, remaining }))
         }
     });

@@ -201,24 +201,27 @@ impl SharedEndpoint {
                     connection_state.borrow_mut().proto.handle_event(event);
                 }
             }
-            Some(DatagramEvent::NewConnection(incoming)) => {
-                match state.proto.accept(incoming, now(), &mut buffer, None) {
-                    Ok(accepted) => {
-                        let connection_state = state.add(accepted);
-                        state.incoming.push_back(connection_state);
-                        if let Some(waker) = state.accepting.take() {
-                            waker.wake();
-                        }
-                    }
-                    Err(refused) => {
-                        if let Some(response) = &refused.response {
-                            self.send(response, &buffer);
-                        }
-                    }
-                }
-            }
+            Some(DatagramEvent::NewConnection(incoming)) => self.accept_or_refuse(&mut state, incoming, &mut buffer),
             Some(DatagramEvent::Response(response)) => self.send(&response, &buffer),
             None => {}
+        }
+    }
+
+    /// Queues a new connection for the accepting task, or sends the refusal that quinn writes to `buffer`.
+    fn accept_or_refuse(&self, state: &mut EndpointState, incoming: quinn_proto::Incoming, buffer: &mut Vec<u8>) {
+        match state.proto.accept(incoming, now(), buffer, None) {
+            Ok(accepted) => {
+                let connection_state = state.add(accepted);
+                state.incoming.push_back(connection_state);
+                if let Some(waker) = state.accepting.take() {
+                    waker.wake();
+                }
+            }
+            Err(refused) => {
+                if let Some(response) = &refused.response {
+                    self.send(response, buffer);
+                }
+            }
         }
     }
 
@@ -233,7 +236,11 @@ impl SharedEndpoint {
 
     /// Processes the pending work of every connection, and returns the next timer deadline.
     fn poll_connections(&self) -> Option<Instant> {
-        let EndpointState { proto, connections, .. } = &mut *self.state.borrow_mut();
+        let EndpointState {
+            proto: endpoint,
+            connections,
+            ..
+        } = &mut *self.state.borrow_mut();
 
         let mut next_deadline: Option<Instant> = None;
         for (handle, connection_state) in connections.iter() {
@@ -241,7 +248,7 @@ impl SharedEndpoint {
             if connection_state.proto.poll_timeout().is_some_and(|at| at <= now()) {
                 connection_state.proto.handle_timeout(now());
             }
-            self.flush_connection(ConnectionHandle(*handle), proto, connection_state);
+            self.flush_connection(ConnectionHandle(*handle), endpoint, connection_state);
 
             if let Some(deadline) = connection_state.proto.poll_timeout()
                 && next_deadline.is_none_or(|earliest| deadline < earliest)

@@ -51,11 +51,11 @@ impl crypto::ClientConfig for QuicClientCrypto {
 
         let invalid = |_| ConnectError::InvalidServerName(name.into());
         let server = ServerName::try_from(name.to_string()).map_err(invalid)?;
-        let inner = ClientConnection::new(self.0.clone(), Version::V1, server, encode_parameters(parameters));
-        let inner = inner.expect("the configuration enables TLS 1.3").into();
+        let connection = ClientConnection::new(self.0.clone(), Version::V1, server, encode_parameters(parameters))
+            .expect("the configuration enables TLS 1.3");
 
         Ok(Box::new(TlsSession {
-            inner,
+            inner: connection.into(),
             is_handshake_data_reported: false,
             next_secrets: None,
             suite: suite(self.0.crypto_provider()),

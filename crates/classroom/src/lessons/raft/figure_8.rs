@@ -51,27 +51,30 @@ impl RaftFigure8 {
     fn is_term_4_committed(&self, variant: &str) -> bool {
         self.copies(variant) >= majority(NODES)
     }
+
+    /// Predicts the commit index of `n1` in term 4.
+    fn predict_commit_index(&self, variant: &'static str, claims: &mut Predictions) {
+        let mut predict =
+            |commit_index, rationale: &str| claims.add_exact(COMMIT_INDEX, variant, commit_index, rationale);
+        if self.is_term_4_committed(variant) {
+            predict(
+                3,
+                "an entry of the current term is on a majority, which commits the earlier ones too",
+            );
+        } else if variant == COUNTING {
+            predict(2, "entry 2 is on a majority, and the leader does not check its term");
+        } else {
+            predict(1, "entry 2 is on a majority, but it is not from the current term");
+        }
+    }
 }
 
 impl LessonModel for RaftFigure8 {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [COUNTING, CORRECT, CURRENT_TERM] {
-            let is_term_4_committed = self.is_term_4_committed(variant);
-            let commits_by_counting_copies = variant == COUNTING;
+            self.predict_commit_index(variant, claims);
 
-            let (commit_index, rationale) = if is_term_4_committed {
-                (
-                    3,
-                    "an entry of the current term is on a majority, which commits the earlier ones too",
-                )
-            } else if commits_by_counting_copies {
-                (2, "entry 2 is on a majority, and the leader does not check its term")
-            } else {
-                (1, "entry 2 is on a majority, but it is not from the current term")
-            };
-            claims.add_exact(COMMIT_INDEX, variant, commit_index, rationale);
-
-            let is_n5_elected = !is_term_4_committed;
+            let is_n5_elected = !self.is_term_4_committed(variant);
             claims.add_exact(
                 N5_ELECTED,
                 variant,
@@ -79,6 +82,7 @@ impl LessonModel for RaftFigure8 {
                 "only nodes with the entry of term 4 refuse n5",
             );
 
+            let commits_by_counting_copies = variant == COUNTING;
             let lost_writes = if commits_by_counting_copies { 1 } else { 0 };
             claims.add_exact(
                 LOST,

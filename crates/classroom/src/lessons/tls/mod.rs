@@ -456,49 +456,53 @@ mod tests {
         (output.trace_digest, log.take())
     }
 
+    /// Connects one client four times, alternating between two servers with the given ticket keys. Asserts which
+    /// handshakes are `resumed`, and returns all of them.
+    fn assert_resumptions(keys: [Option<u128>; 2], resumed: [bool; 4]) -> Vec<Handshake> {
+        let seed = 3;
+        let (_, handshakes) = run_handshakes(seed, keys, resumed.len());
+
+        let observed: Vec<_> = handshakes
+            .iter()
+            .map(|handshake| handshake.traffic.is_resumed())
+            .collect();
+        assert_eq!(observed, resumed.map(Some), "{keys:?}");
+
+        for Handshake {
+            traffic,
+            kind,
+            response,
+        } in &handshakes
+        {
+            assert_eq!(
+                *kind == Some(HandshakeKind::Resumed),
+                traffic.is_resumed() == Some(true),
+                "the observed kind must match rustls"
+            );
+            assert_eq!(response, b"welcome");
+        }
+        handshakes
+    }
+
+    #[test]
+    fn session_resumes_with_a_shared_ticket_key() {
+        let shared_key = [Some(1), Some(1)];
+        let handshakes = assert_resumptions(shared_key, [false, true, true, true]);
+
+        // A resumed handshake omits the certificate and the signature.
+        let full_bytes = handshakes[0].traffic.bytes_received;
+        let resumed_bytes = handshakes[1].traffic.bytes_received;
+        assert!(resumed_bytes + 300 < full_bytes, "{handshakes:?}");
+    }
+
     #[test]
     fn session_resumes_only_with_a_matching_ticket_key() {
-        // One client connects four times, alternating between two servers. These are the servers' ticket keys.
-        let seed = 3;
-        let shared_key = [Some(1), Some(1)];
+        // Neither server can decrypt the other's tickets.
         let different_keys = [Some(1), Some(2)];
+        assert_resumptions(different_keys, [false; 4]);
+
         let no_tickets = [None, None];
-
-        for (keys, resumed) in [
-            (shared_key, [false, true, true, true]),
-            // Neither server can decrypt the other's tickets.
-            (different_keys, [false; 4]),
-            (no_tickets, [false; 4]),
-        ] {
-            let (_, handshakes) = run_handshakes(seed, keys, resumed.len());
-
-            let observed: Vec<_> = handshakes
-                .iter()
-                .map(|handshake| handshake.traffic.is_resumed())
-                .collect();
-            assert_eq!(observed, resumed.map(Some), "{keys:?}");
-
-            for Handshake {
-                traffic,
-                kind,
-                response,
-            } in &handshakes
-            {
-                assert_eq!(
-                    *kind == Some(HandshakeKind::Resumed),
-                    traffic.is_resumed() == Some(true),
-                    "the observed kind must match rustls"
-                );
-                assert_eq!(response, b"welcome");
-            }
-
-            // A resumed handshake omits the certificate and the signature.
-            if keys == shared_key {
-                let full_bytes = handshakes[0].traffic.bytes_received;
-                let resumed_bytes = handshakes[1].traffic.bytes_received;
-                assert!(resumed_bytes + 300 < full_bytes, "{handshakes:?}");
-            }
-        }
+        assert_resumptions(no_tickets, [false; 4]);
     }
 
     #[test]

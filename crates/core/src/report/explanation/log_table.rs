@@ -115,10 +115,13 @@ impl<'a> NodeColumns<'a> {
         }
         let indices: Vec<u64> = indices.into_iter().collect();
 
-        let is_long = indices.len() > MAX_ENTRY_ROWS;
-        let groups: Vec<&[u64]> = indices
-            .chunk_by(|left, right| is_long && self.are_similar(*left, *right))
-            .collect();
+        let groups: Vec<&[u64]> = if indices.len() > MAX_ENTRY_ROWS {
+            indices
+                .chunk_by(|left, right| self.are_similar(*left, *right))
+                .collect()
+        } else {
+            indices.chunks(1).collect()
+        };
 
         let omitted_groups = groups.len().saturating_sub(MAX_ENTRY_ROWS);
         let mut rows = Vec::new();

@@ -413,16 +413,6 @@ impl ViolationContext<'_> {
 
     /// Describes the result of `operation`, with the node that acknowledged it or else received its last attempt.
     fn describe_result(&self, operation: &Operation) -> String {
-        let last_attempt = self
-            .run
-            .attempts
-            .iter()
-            .rfind(|attempt| attempt.operation == operation.id);
-        let node = match operation.acknowledger() {
-            Some(by) => Some(by.node),
-            None => last_attempt.map(|attempt| attempt.node),
-        };
-
         let result = match operation.status {
             OperationStatus::Ok { outcome, .. } => self
                 .run
@@ -431,10 +421,24 @@ impl ViolationContext<'_> {
             OperationStatus::Fail => "refused".to_owned(),
             OperationStatus::Info => return "outcome unknown".to_owned(),
         };
-        match node {
+        match self.last_node_of(operation) {
             Some(node) => format!("{result} at {node}"),
             None => result,
         }
+    }
+
+    /// Returns the node that acknowledged `operation`, or else the one to which its last attempt was sent.
+    fn last_node_of(&self, operation: &Operation) -> Option<HostId> {
+        if let Some(acknowledger) = operation.acknowledger() {
+            return Some(acknowledger.node);
+        }
+
+        let last_attempt = self
+            .run
+            .attempts
+            .iter()
+            .rfind(|attempt| attempt.operation == operation.id);
+        last_attempt.map(|attempt| attempt.node)
     }
 }
 

@@ -308,44 +308,61 @@ fn operations_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
 
 /// Converts an operation to a table row. `value` is the written value and `found` is the observed value.
 fn operation_to_row(operation: &Operation) -> Value {
-    let (kind, value, expected) = match operation.op {
-        Op::Get { .. } => ("get", None, None),
-        Op::Put { value, .. } => ("put", Some(value), None),
-        Op::Delete { .. } => ("delete", None, None),
-        Op::Cas { expected, new, .. } => ("cas", Some(new), expected),
+    let expected = match operation.op {
+        Op::Cas { expected, .. } => expected,
+        _ => None,
     };
-    let (status, by) = match operation.status {
-        OperationStatus::Ok { by, .. } => ("ok", by),
-        OperationStatus::Fail => ("fail", None),
-        OperationStatus::Info => ("info", None),
+    let found = match operation.outcome() {
+        Some(Response::Value(found) | Response::Mismatch { found }) => found,
+        _ => None,
     };
-    let (result, found) = match operation.outcome() {
-        Some(Response::Value(found)) => (Some("value"), found),
-        Some(Response::Done) => (Some("done"), None),
-        Some(Response::Swapped) => (Some("swapped"), None),
-        Some(Response::Mismatch { found }) => (Some("mismatch"), found),
-        Some(Response::Unmatched) => (Some("unmatched"), None),
-        None => (None, None),
-    };
+    let acknowledger = operation.acknowledger();
 
     json!({
         "id": operation.id,
         "client": operation.client,
         "session": operation.request_id.session,
         "sequence": operation.request_id.sequence,
-        "op": kind,
+        "op": op_name(operation.op),
         "key": operation.key(),
-        "value": value,
+        "value": operation.op.written_value(),
         "expected": expected,
         "planned_ns": operation.planned,
         "start_ns": operation.start,
         // An operation that was in flight when the run was aborted has no end time.
         "end_ns": (operation.end < MAX_TIME).then_some(operation.end),
-        "status": status,
-        "result": result,
+        "status": status_name(&operation.status),
+        "result": operation.outcome().map(response_name),
         "found": found,
-        "by": by.map(|by| by.node),
-        "term": by.map(|by| by.term),
+        "by": acknowledger.map(|by| by.node),
+        "term": acknowledger.map(|by| by.term),
         "attempts": operation.attempts,
     })
+}
+
+fn op_name(op: Op) -> &'static str {
+    match op {
+        Op::Get { .. } => "get",
+        Op::Put { .. } => "put",
+        Op::Delete { .. } => "delete",
+        Op::Cas { .. } => "cas",
+    }
+}
+
+fn status_name(status: &OperationStatus) -> &'static str {
+    match status {
+        OperationStatus::Ok { .. } => "ok",
+        OperationStatus::Fail => "fail",
+        OperationStatus::Info => "info",
+    }
+}
+
+fn response_name(response: Response) -> &'static str {
+    match response {
+        Response::Value(_) => "value",
+        Response::Done => "done",
+        Response::Swapped => "swapped",
+        Response::Mismatch { .. } => "mismatch",
+        Response::Unmatched => "unmatched",
+    }
 }

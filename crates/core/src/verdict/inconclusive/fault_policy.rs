@@ -18,14 +18,14 @@ const NO_FAULT_MESSAGE: &str =
 
 /// Returns a reason for each way in which `faults` miss the `requirements`.
 pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirements) -> Vec<InconclusiveReason> {
-    let faults: Vec<&FaultResult> = faults.iter().filter(|fault| is_relevant(fault, requirements)).collect();
-    let is_any_tested = faults
+    let relevant: Vec<&FaultResult> = faults.iter().filter(|fault| is_relevant(fault, requirements)).collect();
+    let is_any_tested = relevant
         .iter()
         .any(|fault| fault.origin != Origin::Background && fault.is_tested());
 
-    let mut required = faults.clone();
+    let mut required = relevant.clone();
     required.retain(|fault| is_required(fault, requirements, is_any_tested));
-    if let Some(fault) = required_generated_fault(&faults, requirements) {
+    if let Some(fault) = required_generated_fault(&relevant, requirements) {
         required.push(fault);
     }
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn each_listed_fault_and_one_generated_fault_must_be_exercised() {
+    fn each_listed_fault_must_be_exercised() {
         // A row has the faults, each with its origin and the cause if it is untested, and then the unmet requirements.
         let rows: &[Row<'_>] = &[
             (&[], &[]),
@@ -152,6 +152,14 @@ mod tests {
             (&[(Generated, TESTED), (Listed, Some(Unobserved))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(Unsupported))], &[FaultEffective]),
             (&[(Generated, TESTED), (Listed, Some(Leaderless))], &[RoleReported]),
+        ];
+        assert_rows(&Requirements::for_listed_faults(), rows);
+    }
+
+    #[test]
+    fn one_generated_fault_must_be_exercised() {
+        // A row has the faults, each with its origin and the cause if it is untested, and then the unmet requirements.
+        let rows: &[Row<'_>] = &[
             // One tested generated fault stands in for the others.
             (&[(Generated, TESTED), (Generated, Some(NeverStarted))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),

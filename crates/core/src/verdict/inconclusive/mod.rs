@@ -101,7 +101,7 @@ impl CheckInput<'_> {
         }
     }
 
-    /// Returns a reason for each way in which the responses to the clients are too few.
+    /// Returns a reason for each way in which the responses to the clients are too few, or cannot show convergence.
     fn find_missing_responses(&self) -> Vec<InconclusiveReason> {
         let requirements = &self.spec.requirements;
         if requirements.acknowledgements == AckScope::None {

@@ -30,19 +30,16 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus>
         let is_within_tick = output.simulator == Some(SimulatorKind::Turmoil)
             && fault.kind.flap_intervals().is_some_and(|flaps| flaps.down < spec.tick);
 
-        let (cause, reason) = if is_within_tick {
-            (
-                Cause::TooShort,
-                "`down_ms` is shorter than a tick of turmoil; lower `tick_ms`, or use `--sim fast`",
-            )
+        let untested = |cause: Cause, reason: &str| FaultStatus::Untested(cause, format!("{reason}: {fault}"));
+        if is_within_tick {
+            let reason = "`down_ms` is shorter than a tick of turmoil; lower `tick_ms`, or use `--sim fast`";
+            statuses.insert(*index, untested(Cause::TooShort, reason));
         } else if redundant.contains(index) {
-            explain_redundancy(fault, span)
+            let (cause, reason) = explain_redundancy(fault, span);
+            statuses.insert(*index, untested(cause, reason));
         } else if !has_fired(evidence, fault, span) {
-            (Cause::NoEffect, "never took effect")
-        } else {
-            continue;
-        };
-        statuses.insert(*index, FaultStatus::Untested(cause, format!("{reason}: {fault}")));
+            statuses.insert(*index, untested(Cause::NoEffect, "never took effect"));
+        }
     }
     statuses
 }

@@ -157,9 +157,9 @@ pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operat
     for kind in kinds {
         let may_be_due_to_faults = kind.first.op.is_write() && kind.sent <= MAX_UNACKED_UPDATES;
         if !kind.is_any_acked && !may_be_due_to_faults {
-            let name = name(kind.first);
+            let kind_name = name(kind.first);
             messages.push(format!(
-                "no `{name}` of the workload was acknowledged ({} sent)",
+                "no `{kind_name}` of the workload was acknowledged ({} sent)",
                 kind.sent
             ));
         }

@@ -129,34 +129,43 @@ impl<'a> ExerciseCheck<'a> {
 
     /// Decides whether the operations could have revealed the harm of a fault whose effects last from `from` to `until`.
     fn status_from_operations(&self, fault: &Fault, from: ScenarioTime, until: ScenarioTime) -> FaultStatus {
-        let affects_links = fault.kind.descriptor().family.affects_links();
-        let mut keys: BTreeMap<Key, KeyActivity> = BTreeMap::new();
-        let mut overlapping = 0;
-        let mut has_read_value = false;
-
         // Operations after the fault count too, because they can read what was written during it.
-        let operations = self.history.operations.iter();
-        for operation in operations.filter(|operation| operation.end > from) {
+        let since_start = self.history.operations.iter().filter(|operation| operation.end > from);
+        let overlapping = since_start.clone().filter(|operation| operation.start < until);
+
+        // A link fault is exposed only if responses on one key contradict each other. For a node fault, it is
+        // enough that two operations overlap it and, in a key-value store, that some value is read.
+        let is_exercised = if fault.kind.descriptor().family.affects_links() {
+            self.any_key_reaches(since_start, until, |activity| self.may_contradict(activity))
+        } else if overlapping.clone().take(2).count() < 2 {
+            false
+        } else {
+            !self.is_key_value || self.any_key_reaches(since_start, until, |activity| activity.is_read)
+        };
+
+        if is_exercised {
+            FaultStatus::Exercised
+        } else {
+            FaultStatus::Untested(Cause::Unobserved, describe_unobserved(fault, overlapping.count()))
+        }
+    }
+
+    /// Returns whether `operations` make the activity of some key meet `condition`. The fault's effects end at `until`.
+    fn any_key_reaches<'h>(
+        &self,
+        operations: impl Iterator<Item = &'h Operation>,
+        until: ScenarioTime,
+        condition: impl Fn(&KeyActivity) -> bool,
+    ) -> bool {
+        let mut keys: BTreeMap<Key, KeyActivity> = BTreeMap::new();
+        for operation in operations {
             let activity = keys.entry(operation.key()).or_default();
             self.record_operation(activity, operation, until);
-            if operation.start < until {
-                overlapping += 1;
-            }
-            has_read_value |= activity.is_read;
-
-            // A link fault is exposed only if responses on one key contradict each other. For a node fault, it is
-            // enough that two operations overlap it and, in a key-value store, that some value is read.
-            let is_exercised = if affects_links {
-                self.may_contradict(activity)
-            } else {
-                overlapping > 1 && (has_read_value || !self.is_key_value)
-            };
-            if is_exercised {
-                return FaultStatus::Exercised;
+            if condition(activity) {
+                return true;
             }
         }
-
-        FaultStatus::Untested(Cause::Unobserved, describe_unobserved(fault, overlapping))
+        false
     }
 
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
@@ -294,11 +303,11 @@ mod tests {
         }
     }
 
+    const CRASH_FROM_5_TO_17_S: &str = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
+
     #[test]
-    fn fault_is_not_exercised_unless_a_write_is_read() {
-        // Both faults last from 5 s to 17 s.
+    fn fault_is_exercised_if_a_write_is_read() {
         let partition = partition(5000..17_000);
-        let crash = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
 
         // Each operation is given as (client, operation, start in seconds).
         let exercised: [&[(u32, Op, u64)]; 4] = [
@@ -312,9 +321,15 @@ mod tests {
         ];
         for operations in exercised {
             assert_eq!(reasons(&partition, operations), "", "{operations:?}");
-            assert_eq!(reasons(crash, operations), "", "{operations:?}");
+            assert_eq!(reasons(CRASH_FROM_5_TO_17_S, operations), "", "{operations:?}");
         }
+    }
 
+    #[test]
+    fn fault_is_not_exercised_unless_a_write_is_read() {
+        let partition = partition(5000..17_000);
+
+        // Each operation is given as (client, operation, start in seconds).
         let unexercised: [&[(u32, Op, u64)]; 3] = [
             // Nothing is read.
             &[(CLIENT_A, PUT, 6), (CLIENT_B, PUT, 7)],
@@ -340,7 +355,7 @@ mod tests {
                 "{operations:?}: {partitioned}"
             );
 
-            let crashed = reasons(crash, operations);
+            let crashed = reasons(CRASH_FROM_5_TO_17_S, operations);
             assert!(
                 crashed.ends_with("2 operations, but no written value was read"),
                 "{operations:?}: {crashed}"

@@ -238,12 +238,7 @@ impl PrimaryBackupNode {
             }
         }
 
-        // The new updates are those after this node's position.
-        let new_updates = if previous == current {
-            updates
-        } else if let Some(index) = updates.iter().position(|update| update.position == current) {
-            &updates[index + 1..]
-        } else {
+        let Some(new_updates) = Self::updates_after(current, previous, updates) else {
             // The updates are stale or there is a gap. The response tells the primary this node's position.
             return;
         };
@@ -255,6 +250,15 @@ impl PrimaryBackupNode {
             replica.progress.synced_epoch = epoch;
             self.queue.push(replica.progress_change());
         }
+    }
+
+    /// Returns the `updates` after `position`, or `None` if that is neither among them nor their predecessor `previous`.
+    fn updates_after(position: UpdatePosition, previous: UpdatePosition, updates: &[Update]) -> Option<&[Update]> {
+        if position == previous {
+            return Some(updates);
+        }
+        let index = updates.iter().position(|update| update.position == position)?;
+        Some(&updates[index + 1..])
     }
 
     /// Replaces this node's state with the primary's, unless the message is stale.

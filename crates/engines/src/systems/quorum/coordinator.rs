@@ -14,8 +14,8 @@ struct QuorumRead {
     newest: Option<VersionedValue>,
     /// Whether a majority already has that version.
     is_stored: bool,
-    /// Whether this attempt holds its command's claim.
-    is_claimed: bool,
+    /// Whether this attempt may execute its command: it holds the claim, or the command is a read and needs none.
+    may_execute: bool,
 }
 
 impl QuorumNode {
@@ -27,8 +27,7 @@ impl QuorumNode {
             // Nothing has taken effect yet, because a claim alone changes no value.
             return ClientReply::Refused { hint: None };
         };
-        let is_claimed_by_this_attempt = read.is_claimed;
-        if !is_claimed_by_this_attempt {
+        if !read.may_execute {
             // An earlier attempt may have written already.
             return self.complete_claimed(&command, read.newest).await;
         }
@@ -173,7 +172,7 @@ impl QuorumNode {
         Some(QuorumRead {
             newest,
             is_stored: holders >= self.majority(),
-            is_claimed: claimed >= self.majority(),
+            may_execute: claimed >= self.majority(),
         })
     }
 

@@ -14,18 +14,10 @@ const UNCHANGED: u32 = u32::MAX;
 
 /// Returns the IDs that a call such as setuid(2) asks for, or `None` if the call only reads IDs.
 fn requested_ids(call: Call, current: Ids, is_privileged: bool) -> Option<Ids> {
-    let or_current = |id: u32, current: u32| if id == UNCHANGED { current } else { id };
-
     let [real, effective, saved] = match_call!(call, {
         setuid(id: u32) | setgid(id: u32) => if is_privileged { [id; 3] } else { [UNCHANGED, id, UNCHANGED] },
-        setreuid(real: u32, effective: u32) | setregid(real: u32, effective: u32) => {
-            // As in setreuid(2), the saved ID follows the effective one if the real ID is set, or if the effective
-            // ID is set to something other than the real one.
-            let differs_from_real = effective != UNCHANGED && effective != current.real;
-            let saves_effective = real != UNCHANGED || differs_from_real;
-            let saved = if saves_effective { or_current(effective, current.effective) } else { UNCHANGED };
-            [real, effective, saved]
-        },
+        setreuid(real: u32, effective: u32) | setregid(real: u32, effective: u32) =>
+            [real, effective, implied_saved_id(real, effective, current)],
         setresuid(real: u32, effective: u32, saved: u32) | setresgid(real: u32, effective: u32, saved: u32) =>
             [real, effective, saved],
         _ => return None,
@@ -38,6 +30,22 @@ fn requested_ids(call: Call, current: Ids, is_privileged: bool) -> Option<Ids> {
     })
 }
 
+fn or_current(requested: u32, current: u32) -> u32 {
+    if requested == UNCHANGED { current } else { requested }
+}
+
+/// Returns the saved ID after setreuid(2) or setregid(2). It follows the effective ID if the call sets the real ID, or
+/// sets the effective ID to something other than the current real one.
+fn implied_saved_id(real: u32, effective: u32, current: Ids) -> u32 {
+    let sets_real = real != UNCHANGED;
+    let sets_other_effective = effective != UNCHANGED && effective != current.real;
+    if sets_real || sets_other_effective {
+        or_current(effective, current.effective)
+    } else {
+        current.saved
+    }
+}
+
 /// Returns `true` if each of the `requested` IDs is one of the `current` ones, which needs no privilege.
 fn uses_only_current_ids(requested: Ids, current: Ids) -> bool {
     let is_current = |id| [current.real, current.effective, current.saved].contains(&id);
@@ -47,8 +55,8 @@ fn uses_only_current_ids(requested: Ids, current: Ids) -> bool {
 impl Thread {
     /// Handles the calls that get or set user or group IDs. The kernel answers until the process has set any.
     pub(super) fn credentials(&self, call: Call) -> SyscallResult {
-        let simulated = self.process.credentials.get();
-        let mut credentials = simulated.unwrap_or_default();
+        let has_set_ids = self.process.credentials.get().is_some();
+        let mut credentials = self.process.credentials.get().unwrap_or_default();
         let is_privileged = credentials.user.effective == 0;
         if call.number == Sysno::setgroups {
             return if is_privileged {
@@ -65,9 +73,10 @@ impl Thread {
         };
         let Some(requested) = requested_ids(call, *ids, is_privileged) else {
             // The call only reads IDs.
-            return match simulated {
-                Some(_) => self.read_ids(call, *ids),
-                None => Ok(Outcome::Passthrough),
+            return if has_set_ids {
+                self.read_ids(call, *ids)
+            } else {
+                Ok(Outcome::Passthrough)
             };
         };
 
@@ -75,7 +84,7 @@ impl Thread {
             return Err(Errno::EPERM.into());
         }
         // A process in a user namespace of its own has IDs that the kernel knows.
-        if simulated.is_none() && self.user_in_namespace() != 0 {
+        if !has_set_ids && self.user_in_namespace() != 0 {
             return Ok(Outcome::Passthrough);
         }
 

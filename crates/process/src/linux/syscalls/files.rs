@@ -208,13 +208,18 @@ impl Thread {
     /// Handles a write to a file of the kernel. It passes through, unless it reports assertions, violates the alignment
     /// of `O_DIRECT`, or must be synced.
     pub(super) async fn write_file(&mut self, call: Call) -> SyscallResult {
-        decode!(call, fd: Fd, _buffer: Ptr, length: u64, offset: u64, _offset_high: u64, flags: i32);
-        let is_synced = call.number == Sysno::pwritev2 && flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-        let is_unaligned = match call.number {
-            Sysno::write => !length.is_multiple_of(SECTOR_BYTES),
-            Sysno::pwrite64 => !length.is_multiple_of(SECTOR_BYTES) || !offset.is_multiple_of(SECTOR_BYTES),
+        decode!(call, fd: Fd);
+        let requests_sync = match_call!(call, {
+            pwritev2(_fd: Fd, _iov: Ptr, _count: u64, _offset: u64, _offset_high: u64, write_flags: i32) =>
+                write_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0,
             _ => false,
-        };
+        });
+        let is_unaligned = match_call!(call, {
+            write(_fd: Fd, _buffer: Ptr, length: u64) => !length.is_multiple_of(SECTOR_BYTES),
+            pwrite64(_fd: Fd, _buffer: Ptr, length: u64, offset: u64) =>
+                !length.is_multiple_of(SECTOR_BYTES) || !offset.is_multiple_of(SECTOR_BYTES),
+            _ => false,
+        });
 
         self.touch(fd);
         match self.process.descriptor(fd) {
@@ -226,7 +231,7 @@ impl Thread {
             Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DIRECT != 0 && is_unaligned => {
                 Err(Errno::EINVAL.into())
             }
-            Some(Descriptor::Writable { .. }) if is_synced || self.is_synchronous(fd) => self.sync(call).await,
+            Some(Descriptor::Writable { .. }) if requests_sync || self.is_synchronous(fd) => self.sync(call).await,
             _ => Ok(Outcome::Passthrough),
         }
     }

@@ -309,28 +309,32 @@ impl Thread {
         received: &mut Received,
     ) -> Result<usize, Errno> {
         let Message { bytes, sender, .. } = message;
-        let length = bytes.len().min(transfer.length());
-        self.tracee.scatter(&transfer.buffers, &bytes[..length])?;
+        let copied_bytes = bytes.len().min(transfer.length());
+        self.tracee.scatter(&transfer.buffers, &bytes[..copied_bytes])?;
         self.write_sized(transfer.name, transfer.name_length, sender)?;
 
         // With `MSG_TRUNC`, the call returns the whole length, even if less has fitted.
         received.length += if transfer.has_flag(MSG_TRUNC) {
             bytes.len()
         } else {
-            length
+            copied_bytes
         };
-        received.is_truncated = length < bytes.len();
+        received.is_truncated = copied_bytes < bytes.len();
 
         if let Some(info) = self.packet_info(file, sender) {
-            let fitting = transfer.control.length.min(info.len() as u64);
-            self.tracee
-                .write_slice(transfer.control.address, &info[..fitting as usize])?;
-            received.control = ControlData {
-                length: fitting,
-                is_truncated: fitting < PACKET_INFO_BYTES,
-            };
+            received.control = self.copy_packet_info(&info, transfer.control)?;
         }
-        Ok(length)
+        Ok(copied_bytes)
+    }
+
+    /// Copies as much of an `IP_PKTINFO` control message as fits into the program's `control` buffer.
+    fn copy_packet_info(&self, info: &[u8], control: ControlBuffer) -> Result<ControlData, Errno> {
+        let length = control.length.min(info.len() as u64);
+        self.tracee.write_slice(control.address, &info[..length as usize])?;
+        Ok(ControlData {
+            length,
+            is_truncated: length < PACKET_INFO_BYTES,
+        })
     }
 
     /// Returns the `IP_PKTINFO` control message of a datagram from the `sockaddr_in` `sender`, if `file` asks for it.

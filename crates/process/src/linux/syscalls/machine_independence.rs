@@ -131,20 +131,23 @@ impl Thread {
     /// Gets and sets a resource limit of the calling process. Either address may be null.
     pub(super) fn resource_limit(&self, resource: u32, new: Ptr, old: Ptr) -> SyscallResult {
         let mut limits = self.process.limits.get();
-        let limit = limits.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
-        let previous = *limit;
-        let [_, previous_hard] = previous;
+        let previous = *limits.get(resource as usize).ok_or(Errno::EINVAL)?;
 
-        match self.tracee.read_optional::<[u64; 2]>(new)? {
-            Some([soft, hard]) if soft > hard => return Err(Errno::EINVAL.into()),
-            Some([_, hard]) if hard > previous_hard => return Err(Errno::EPERM.into()),
-            Some(requested) => match self.execute(Sysno::setrlimit, &[resource.into(), new]) {
+        if let Some([soft, hard]) = self.tracee.read_optional::<[u64; 2]>(new)? {
+            let [_, previous_hard] = previous;
+            if soft > hard {
+                return Err(Errno::EINVAL.into());
+            }
+            if hard > previous_hard {
+                return Err(Errno::EPERM.into());
+            }
+
+            match self.execute(Sysno::setrlimit, &[resource.into(), new]) {
                 // The kernel refuses if the real user's hard limit is lower. That stays in force, but the program sees
                 // the limit that it requested on every machine.
-                Ok(_) | Err(SyscallError::Errno(_)) => *limit = requested,
+                Ok(_) | Err(SyscallError::Errno(_)) => limits[resource as usize] = [soft, hard],
                 Err(error) => return Err(error),
-            },
-            None => {}
+            }
         }
 
         self.process.limits.set(limits);

@@ -147,6 +147,24 @@ impl Thread {
             registers: args,
         });
 
+        let result = self.schedule_and_dispatch(call).await;
+        if matches!(result, Ok(Outcome::ThreadExited)) {
+            return Ok(false);
+        }
+
+        let new_registers = self.prepare_return(registers, result)?;
+        if output::logs_syscalls() {
+            let return_value = new_registers.map(|new| new.rax as i64);
+            self.log_syscall(syscall, args, return_value);
+        }
+        if let Some(new_registers) = new_registers {
+            self.tracee.set_registers(new_registers)?;
+        }
+        Ok(true)
+    }
+
+    /// Waits for the thread's turn, and then handles `call`, which is `None` if its number is unknown.
+    async fn schedule_and_dispatch(&mut self, call: Option<Call>) -> SyscallResult {
         match call {
             Some(call) if is_unscheduled(call.number) => {}
             Some(call) if self.is_lookup(call) => self.schedule_lookup().await,
@@ -161,22 +179,11 @@ impl Thread {
         };
 
         // Count the consecutive polls that return at once without an event.
-        let is_empty_poll = syscall.is_some_and(|syscall| polling::POLLS.contains(&syscall))
+        let is_empty_poll = call.is_some_and(|call| polling::POLLS.contains(&call.number))
             && matches!(result, Ok(Outcome::Return(0)))
             && self.machine.host.now() == started_at;
         self.empty_polls = if is_empty_poll { self.empty_polls + 1 } else { 0 };
-
-        if matches!(result, Ok(Outcome::ThreadExited)) {
-            return Ok(false);
-        }
-        let new_registers = self.prepare_return(registers, result)?;
-        if output::logs_syscalls() {
-            self.log_syscall(syscall, args, new_registers.map(|registers| registers.rax as i64));
-        }
-        if let Some(registers) = new_registers {
-            self.tracee.set_registers(registers)?;
-        }
-        Ok(true)
+        result
     }
 
     /// Returns the registers with which a thread continues after a call that has ended with `result`, given those at

@@ -37,6 +37,22 @@ struct Interest {
     events: PollFlags,
 }
 
+impl Interest {
+    /// Decodes a `struct pollfd`. The lower half of its second word holds the requested events.
+    fn from_pollfd([fd, events]: [i32; 2]) -> Interest {
+        Interest {
+            fd,
+            events: PollFlags::from_bits_retain(events as i16),
+        }
+    }
+
+    /// Encodes a `struct pollfd`, with the `returned` events in the upper half of its second word.
+    fn answer_pollfd(&self, returned: PollFlags) -> [i32; 2] {
+        let requested = i32::from(self.events.bits()) & 0xffff;
+        [self.fd, requested | (i32::from(returned.bits()) << 16)]
+    }
+}
+
 /// One of the bit sets that select(2) takes.
 struct DescriptorSet {
     /// The address, or 0 if the set is absent.
@@ -122,23 +138,16 @@ impl Thread {
             return Err(Errno::EINVAL.into());
         }
 
-        // The second word of a `struct pollfd` holds the requested events in its lower half, and the returned ones
-        // above.
-        let mut entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
-        let interests: Vec<_> = entries
-            .iter()
-            .map(|[fd, events]| Interest {
-                fd: *fd,
-                events: PollFlags::from_bits_retain(*events as i16),
-            })
-            .collect();
+        let entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
+        let interests: Vec<_> = entries.into_iter().map(Interest::from_pollfd).collect();
 
         let ready = self.poll_descriptors(&interests, wait).await?;
-        for ([_, events], ready) in entries.iter_mut().zip(&ready) {
-            let requested = *events & 0xffff;
-            *events = requested | (i32::from(ready.bits()) << 16);
-        }
-        self.tracee.write_slice(array, &entries)?;
+        let answers: Vec<_> = interests
+            .iter()
+            .zip(&ready)
+            .map(|(interest, events)| interest.answer_pollfd(*events))
+            .collect();
+        self.tracee.write_slice(array, &answers)?;
 
         let ready_count = ready.iter().filter(|events| !events.is_empty()).count();
         Ok(Outcome::Return(ready_count as u64))
@@ -254,26 +263,32 @@ impl Thread {
             is_shared: flags & libc::FUTEX_PRIVATE_FLAG == 0,
         };
 
-        // The operations that wake threads return at once. Those that wait differ only in their deadline.
-        let deadline = match operation {
+        match operation {
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
                 let woken = self.machine.futexes.wake(futex, value.into());
-                return Ok(Outcome::Return(woken));
+                Ok(Outcome::Return(woken))
             }
             // Waking a thread instead of moving it to the other futex is a spurious wake-up, which is allowed.
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
                 let woken = self.machine.futexes.wake(futex, u64::MAX);
-                return Ok(Outcome::Return(woken));
+                Ok(Outcome::Return(woken))
             }
-            libc::FUTEX_WAIT => self.read_timeout(timeout, Unit::Nanos)?,
-            libc::FUTEX_WAIT_BITSET if flags & libc::FUTEX_CLOCK_REALTIME != 0 => {
-                self.read_deadline(timeout, libc::CLOCK_REALTIME)?
+            libc::FUTEX_WAIT => {
+                let deadline = self.read_timeout(timeout, Unit::Nanos)?;
+                self.wait_on_futex(futex, value, deadline).await
             }
-            libc::FUTEX_WAIT_BITSET => self.read_deadline(timeout, libc::CLOCK_MONOTONIC)?,
-            _ => return Err(unsupported(format!("futex operation {operation}"))),
-        };
-
-        self.wait_on_futex(futex, value, deadline).await
+            // This operation takes an absolute time.
+            libc::FUTEX_WAIT_BITSET => {
+                let clock_id = if flags & libc::FUTEX_CLOCK_REALTIME != 0 {
+                    libc::CLOCK_REALTIME
+                } else {
+                    libc::CLOCK_MONOTONIC
+                };
+                let deadline = self.read_deadline(timeout, clock_id)?;
+                self.wait_on_futex(futex, value, deadline).await
+            }
+            _ => Err(unsupported(format!("futex operation {operation}"))),
+        }
     }
 
     /// Waits until another thread wakes this one, provided that the futex word has the `expected` value.

@@ -135,12 +135,12 @@ impl Thread {
 
     /// Handles setsockopt(2): validates the option, applies it to the socket, and stores its value for `getsockopt`.
     pub(super) fn set_option(&self, call: Call) -> SyscallResult {
-        decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: u32);
+        decode!(call, fd: Fd, level: i32, name: i32, address: Ptr, length: u32);
         let file = self.socket_file(fd)?;
         let key = (level, name);
         let value = self
             .tracee
-            .read_slice::<u8>(value, (length as usize).min(MAX_OPTION_BYTES))?;
+            .read_slice::<u8>(address, (length as usize).min(MAX_OPTION_BYTES))?;
 
         match (level, &file.object) {
             // These options would merge or split datagrams. Programs probe for them.
@@ -161,8 +161,15 @@ impl Thread {
             return self.refuse(&description, Errno::ENOPROTOOPT);
         }
 
-        let is_enabled = integers[0] != 0;
-        match (key, &file.object) {
+        Self::apply_option(&file.object, key, integers, options);
+        file.options.borrow_mut().insert(key, value);
+        SUCCESS
+    }
+
+    /// Puts the option `key` into effect. `options` already includes its new value.
+    fn apply_option(object: &Object, key: OptionKey, [value, _]: [i32; 2], options: TcpOptions) {
+        let is_enabled = value != 0;
+        match (key, object) {
             ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if is_enabled => {
                 // There is nothing to acknowledge before the socket is connected.
                 let _ = socket.with_stream(|stream| stream.acknowledge_promptly());
@@ -173,9 +180,6 @@ impl Thread {
             }
             _ => {}
         }
-
-        file.options.borrow_mut().insert(key, value);
-        SUCCESS
     }
 
     /// Handles getsockopt(2). An option that the socket's state does not determine has the value last set, or zeros.
@@ -186,16 +190,7 @@ impl Thread {
 
         let bytes = match (key, &file.object) {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
-            ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => {
-                // Every peer appears to be the caller's own user.
-                let user = match self.process.credentials.get() {
-                    Some(credentials) => credentials.user.effective,
-                    None => self.user_in_namespace(),
-                };
-                let process = socket.peer_process().unwrap_or(0);
-                let group = user;
-                [process, user, group].map(u32::to_ne_bytes).concat()
-            }
+            ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => self.peer_credentials(socket),
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
                 // Only the state is reported.
                 let mut info = vec![0; MAX_OPTION_BYTES];
@@ -212,6 +207,17 @@ impl Thread {
 
         self.write_sized(value, length, &bytes)?;
         SUCCESS
+    }
+
+    /// Returns the `struct ucred` of a socket's peer. Every peer appears to be the caller's own user.
+    fn peer_credentials(&self, socket: &UnixSocket) -> Vec<u8> {
+        let user = match self.process.credentials.get() {
+            Some(credentials) => credentials.user.effective,
+            None => self.user_in_namespace(),
+        };
+        let process = socket.peer_process().unwrap_or(0);
+        let group = user;
+        [process, user, group].map(u32::to_ne_bytes).concat()
     }
 
     pub(super) async fn connect(&mut self, fd: Fd, address: Ptr, length: u32) -> SyscallResult {

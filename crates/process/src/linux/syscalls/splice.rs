@@ -174,28 +174,12 @@ impl Thread {
     ) -> Result<usize, SyscallError> {
         let max_bytes = (request.count - done).min(CHUNK_BYTES);
         let done = done as u64;
-
-        let bytes = match source {
-            // The bytes stay in the source until the destination has taken them.
-            End::Simulated(file) => {
-                let flags = source.wait_flags(request.flags);
-                let peek = || file.object.read(max_bytes, ReadMode::Peek);
-                self.retry(file, SO_RCVTIMEO, flags, peek).await?.bytes
-            }
-            End::Kernel { file, offset, .. } => {
-                let mut bytes = vec![0; max_bytes];
-                let length = self
-                    .with_disk(|| file.read_at(&mut bytes, offset + done))
-                    .map_err(file_error)?;
-                bytes.truncate(length);
-                bytes
-            }
-        };
+        let bytes = self.peek_chunk(source, request, done, max_bytes).await?;
         if bytes.is_empty() {
             return Ok(0);
         }
 
-        let length = match sink {
+        let written = match sink {
             End::Simulated(file) => {
                 let flags = sink.wait_flags(request.flags);
                 self.retry(file, SO_SNDTIMEO, flags, || file.object.write(&bytes))
@@ -206,9 +190,35 @@ impl Thread {
                 .map_err(file_error)?,
         };
 
+        // The bytes leave a simulated source only once the sink has taken them.
         if let End::Simulated(file) = source {
-            file.object.read(length, ReadMode::Consume)?;
+            file.object.read(written, ReadMode::Consume)?;
         }
-        Ok(length)
+        Ok(written)
+    }
+
+    /// Returns up to `max_bytes` that follow the `done` bytes already copied, and leaves them in the source.
+    async fn peek_chunk(
+        &mut self,
+        source: &End,
+        request: &CopyRequest,
+        done: u64,
+        max_bytes: usize,
+    ) -> Result<Vec<u8>, SyscallError> {
+        match source {
+            End::Simulated(file) => {
+                let flags = source.wait_flags(request.flags);
+                let peek = || file.object.read(max_bytes, ReadMode::Peek);
+                Ok(self.retry(file, SO_RCVTIMEO, flags, peek).await?.bytes)
+            }
+            End::Kernel { file, offset, .. } => {
+                let mut bytes = vec![0; max_bytes];
+                let length = self
+                    .with_disk(|| file.read_at(&mut bytes, offset + done))
+                    .map_err(file_error)?;
+                bytes.truncate(length);
+                Ok(bytes)
+            }
+        }
     }
 }

@@ -228,19 +228,23 @@ impl Thread {
         // The struct starts with a value of two words, the signal, the method and a thread ID. If `event` is null, the
         // process gets `SIGALRM`, with the timer's ID as the value.
         let default_event = [id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
-        let [value @ .., signal, method, thread_id] = self.tracee.read_optional(event)?.unwrap_or(default_event);
-        let (signal, thread) = match method {
-            libc::SIGEV_NONE => (NO_SIGNAL, None),
-            _ if !(1..=MAX_SIGNAL).contains(&signal) => return Err(Errno::EINVAL.into()),
-            libc::SIGEV_THREAD_ID => (signal, Some(self.find_thread(thread_id)?)),
-            _ => (signal, None),
+        let [value_low, value_high, requested_signal, method, thread_id] =
+            self.tracee.read_optional(event)?.unwrap_or(default_event);
+
+        let sends_signal = method != libc::SIGEV_NONE;
+        if sends_signal && !(1..=MAX_SIGNAL).contains(&requested_signal) {
+            return Err(Errno::EINVAL.into());
+        }
+        let thread = match method {
+            libc::SIGEV_THREAD_ID => Some(self.find_thread(thread_id)?),
+            _ => None,
         };
 
         let timer = SignalTimer {
             id,
             clock_id,
-            signal,
-            value,
+            signal: if sends_signal { requested_signal } else { NO_SIGNAL },
+            value: [value_low, value_high],
             process: self.process.leader,
             thread,
             overruns: Cell::new(0),

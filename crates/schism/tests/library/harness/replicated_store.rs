@@ -381,14 +381,14 @@ impl Process {
         }
     }
 
-    /// Updates the progress of `peer`, and commits what a majority has. `matched` is the length of the matching log or,
+    /// Updates the progress of `peer`, and commits what a majority has. `result` is the length of the matching log or,
     /// if the peer has rejected the entries, the index from which to retry.
     fn handle_append_response(
         &self,
         peer: &str,
         term: u64,
         peer_term: u64,
-        matched: Result<usize, usize>,
+        result: Result<usize, usize>,
         sent_at: LocalTime,
     ) {
         let mut node = self.node();
@@ -405,12 +405,12 @@ impl Process {
         };
         let follower = node.followers.get_mut(peer).unwrap();
         follower.confirmed_at = confirmed_at;
-        match matched {
-            Ok(matched) => {
-                follower.next_index = matched;
-                follower.match_index = follower.match_index.max(matched);
+        match result {
+            Ok(matching_length) => {
+                follower.next_index = matching_length;
+                follower.match_index = follower.match_index.max(matching_length);
             }
-            Err(next) => follower.next_index = next,
+            Err(retry_index) => follower.next_index = retry_index,
         }
 
         let own_length = node.persistent.log.len();
@@ -431,13 +431,17 @@ impl Process {
         // While a leader may hold a lease from this node, the request is ignored.
         let has_recent_contact = now < node.last_contact + ELECTION_TIMEOUT;
         let may_have_granted_lease = self.uses_leases() && (node.is_leader || has_recent_contact);
-        if !may_have_granted_lease {
-            node.observe_term(term);
+        if may_have_granted_lease {
+            return RpcResponse::Vote {
+                term: node.persistent.term,
+                is_granted: false,
+            };
         }
 
+        node.observe_term(term);
         let is_vote_available = node.persistent.vote.as_ref().is_none_or(|vote| *vote == candidate);
         let is_up_to_date = last >= node.log_end();
-        let is_granted = !may_have_granted_lease && term == node.persistent.term && is_vote_available && is_up_to_date;
+        let is_granted = term == node.persistent.term && is_vote_available && is_up_to_date;
         if is_granted {
             node.persistent.vote = Some(candidate);
             node.last_contact = now;

@@ -194,59 +194,10 @@ async fn partitioning_idle_link(cluster: Cluster<SingleServer>) {
 
 #[schism::test(nodes = 3, seeds = 2)]
 async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
-    let read = || cluster.call("n1", LogRequest::Read);
-    let is_reachable = async || read().await.is_ok();
-
-    // A partition starts and ends immediately.
-    let partition = cluster.partition("n1", "lan.clients");
-    assert!(!is_reachable().await);
-    cluster.end_fault(partition);
-    assert!(is_reachable().await);
-
-    cluster.partition_oneway("n1", "lan.clients");
-    cluster.repair();
-    assert!(is_reachable().await);
-
-    // A crash is also immediate, and a restart takes effect shortly after.
-    cluster.crash("n1");
-    assert_eq!(read().await, Err(ClientError::Refused { leader_hint: None }));
-    cluster.restart("n1");
-    cluster.sleep(Duration::from_millis(1)).await;
-    assert!(is_reachable().await);
-
-    cluster.pause("n1");
-    assert_eq!(read().await, Err(ClientError::Unknown));
-    cluster.resume("n1");
-    assert!(is_reachable().await);
-
-    // The leader is n1.
-    cluster.isolate("@leader");
-    assert!(!is_reachable().await);
-    cluster.repair();
-
-    cluster.drop_messages("lan.clients", "n1", 1.0);
-    assert!(!is_reachable().await);
-    cluster.repair();
-
-    let before = cluster.now();
-    cluster.add_latency("lan.clients", "n1", Duration::from_millis(100));
-    assert!(is_reachable().await);
-    assert!(cluster.now() - before >= Duration::from_millis(200));
-    cluster.repair();
-
-    // Faults that have no dedicated method: a flapping link and a clock offset.
-    cluster.inject(Flapping {
-        groups: vec![vec!["n1".into()], vec!["lan.clients".into()]],
-        down_ms: 1000,
-        up_ms: 1000,
-    });
-    // The link is down in the first and the third second. The failed call also takes time, until it times out.
-    assert!(!is_reachable().await);
-    cluster.sleep(Duration::from_millis(600)).await;
-    assert!(is_reachable().await);
-    cluster.sleep(Duration::from_millis(900)).await;
-    assert!(!is_reachable().await);
-    cluster.repair();
+    check_partitions(&cluster).await;
+    check_crash_and_pause(&cluster).await;
+    check_isolation_loss_and_latency(&cluster).await;
+    check_flapping(&cluster).await;
 
     let clock_fault = cluster.inject(Clock {
         target: "@leader".into(),
@@ -256,9 +207,74 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.end_fault(clock_fault);
 
     // Calls can run concurrently.
+    let read = || cluster.call("n1", LogRequest::Read);
     let (first, second) = tokio::join!(read(), cluster.spawn(read()));
     assert_eq!(first?, second?);
     Ok(())
+}
+
+async fn is_n1_reachable(cluster: &Cluster<Log>) -> bool {
+    cluster.call("n1", LogRequest::Read).await.is_ok()
+}
+
+async fn check_partitions(cluster: &Cluster<Log>) {
+    // A partition starts and ends immediately.
+    let partition = cluster.partition("n1", "lan.clients");
+    assert!(!is_n1_reachable(cluster).await);
+    cluster.end_fault(partition);
+    assert!(is_n1_reachable(cluster).await);
+
+    cluster.partition_oneway("n1", "lan.clients");
+    cluster.repair();
+    assert!(is_n1_reachable(cluster).await);
+}
+
+async fn check_crash_and_pause(cluster: &Cluster<Log>) {
+    let read = || cluster.call("n1", LogRequest::Read);
+
+    // A crash is immediate, and a restart takes effect shortly after.
+    cluster.crash("n1");
+    assert_eq!(read().await, Err(ClientError::Refused { leader_hint: None }));
+    cluster.restart("n1");
+    cluster.sleep(Duration::from_millis(1)).await;
+    assert!(is_n1_reachable(cluster).await);
+
+    cluster.pause("n1");
+    assert_eq!(read().await, Err(ClientError::Unknown));
+    cluster.resume("n1");
+    assert!(is_n1_reachable(cluster).await);
+}
+
+async fn check_isolation_loss_and_latency(cluster: &Cluster<Log>) {
+    // The leader is n1.
+    cluster.isolate("@leader");
+    assert!(!is_n1_reachable(cluster).await);
+    cluster.repair();
+
+    cluster.drop_messages("lan.clients", "n1", 1.0);
+    assert!(!is_n1_reachable(cluster).await);
+    cluster.repair();
+
+    let before = cluster.now();
+    cluster.add_latency("lan.clients", "n1", Duration::from_millis(100));
+    assert!(is_n1_reachable(cluster).await);
+    assert!(cluster.now() - before >= Duration::from_millis(200));
+    cluster.repair();
+}
+
+async fn check_flapping(cluster: &Cluster<Log>) {
+    cluster.inject(Flapping {
+        groups: vec![vec!["n1".into()], vec!["lan.clients".into()]],
+        down_ms: 1000,
+        up_ms: 1000,
+    });
+    // The link is down in the first and the third second. The failed call also takes time, until it times out.
+    assert!(!is_n1_reachable(cluster).await);
+    cluster.sleep(Duration::from_millis(600)).await;
+    assert!(is_n1_reachable(cluster).await);
+    cluster.sleep(Duration::from_millis(900)).await;
+    assert!(!is_n1_reachable(cluster).await);
+    cluster.repair();
 }
 
 /// A service that, on each start, records the length of the data on its disk. It also appends two bytes and syncs only
@@ -352,21 +368,26 @@ fn failed_assertion_reports_location_and_seed() {
         "{first:#?}"
     );
 
-    // After the headline, the printed command gives the same lines, except for the last, which names the HTML report.
-    let (seed_var, seed) = env_assignment(&first, "reproduce:");
-    let replayed = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, &seed)]);
-    let (without_report, report_line) = first.split_at(first.len() - 1);
-    assert_eq!(replayed[1..], without_report[1..]);
+    let (text_report, html_line) = first.split_at(first.len() - 1);
+    assert_seed_determines_report(text_report);
 
-    // The line of the assertion includes its time.
-    let other = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, "1")]);
-    assert_ne!(assertion, &other[1], "another seed should have different latencies");
-
-    let path = text_after(report_line, "report:    ");
+    let path = text_after(html_line, "report:    ");
     let html = std::fs::read_to_string(path).unwrap();
     assert!(html.contains("data-verdict=\"violation\""));
     assert!(html.contains("unreplicated leader"));
     std::fs::remove_file(path).unwrap();
+}
+
+/// Asserts that the seed in this `report` of `unreplicated_leader` gives the same lines after the headline, and that
+/// another seed does not.
+fn assert_seed_determines_report(report: &[String]) {
+    let (seed_var, seed) = env_assignment(report, "reproduce:");
+    let replayed = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, &seed)]);
+    assert_eq!(replayed[1..], report[1..]);
+
+    // The second line includes the time of the failed assertion.
+    let other = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, "1")]);
+    assert_ne!(report[1], other[1], "another seed should have different latencies");
 }
 
 #[test]

@@ -348,7 +348,12 @@ fn halves_of_a_stream_are_independent() {
         tokio::io::copy(&mut requests, &mut responses).await.unwrap();
         responses.shutdown().await.unwrap();
         assert_eq!(read_all(&mut reader).await, b"echo");
+    });
+}
 
+#[test]
+fn write_half_outlives_the_read_half() {
+    run(async || {
         let (client, mut server) = pair().await;
         let (_, mut writer) = client.into_split();
         writer.write_u8(7).await.unwrap();

@@ -220,13 +220,16 @@ impl DataDir {
         }
 
         let counts = mount.disk.file_system().counts();
-        let syncs = counts.syncs - mount.last_counts.syncs;
+        // `schism_process` simulates the syncs of external programs.
+        let syncs = if mount.is_external() {
+            0
+        } else {
+            counts.syncs - mount.last_counts.syncs
+        };
         let writes = counts.synced_changes - mount.last_counts.synced_changes;
         let failures = counts.failures - mount.last_counts.failures;
         mount.last_counts = counts;
 
-        // `schism_process` simulates the syncs of external programs.
-        let syncs = if mount.is_external() { 0 } else { syncs };
         if syncs > 0 {
             self.context
                 .recorder()
@@ -238,11 +241,12 @@ impl DataDir {
 
         let files = mount.disk.file_system();
         let latency = files.sync_latency() * syncs as u32;
-        if !files.is_powered_off() {
-            return (latency, None);
-        }
-
-        (latency, self.faults().power_loss_at.map(|point| point.fault_id))
+        let power_loss = if files.is_powered_off() {
+            self.faults().power_loss_at
+        } else {
+            None
+        };
+        (latency, power_loss.map(|point| point.fault_id))
     }
 
     fn abort_if_used_by_other_thread(&self, mount: &Mount) {

@@ -13,7 +13,8 @@ use std::time::Duration;
 const LINKS_DOWN: bool = true;
 const LINKS_UP: bool = false;
 
-fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
+/// Returns the state of a schedule with one fault of each of `kinds`, before any of them has started.
+fn none_started(kinds: Vec<FaultKind>) -> ActiveFaults {
     let faults = kinds.into_iter().map(|kind| Fault::new(0, None, kind)).collect();
     ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, MessageChaos::default(), 1000).unwrap()
 }
@@ -34,7 +35,7 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
         a: targets(&["n1"]),
         b: targets(&["n2"]),
     };
-    let mut active = active(vec![
+    let mut active = none_started(vec![
         latency(7).into(),
         latency(5).into(),
         hold.into(),
@@ -69,7 +70,7 @@ fn process_stays_down_until_all_crash_faults_end() {
     use ProcessState::{Crashed, Paused, Running};
 
     let crash = |name| Crash { target: target(name) }.into();
-    let mut active = active(vec![
+    let mut active = none_started(vec![
         crash("n4"),
         crash("west.nodes"),
         Pause { target: target("n4") }.into(),
@@ -108,7 +109,7 @@ fn power_loss_does_not_hide_a_wipe() {
         at_operation: None,
         from_seek: false,
     };
-    let mut active = active(vec![Wipe { target: target("n1") }.into(), power_loss.into()]);
+    let mut active = none_started(vec![Wipe { target: target("n1") }.into(), power_loss.into()]);
 
     active.start(0, None);
     active.start(1, None);
@@ -126,7 +127,7 @@ fn transitions_start_and_end_faults() {
         down_ms: 10,
         up_ms: 10,
     };
-    let mut active = active(vec![crash.into(), flapping.into()]);
+    let mut active = none_started(vec![crash.into(), flapping.into()]);
     let [crash_id, flapping_id] = [0, 1];
     let transition = |kind, fault| FaultTransition {
         time: ScenarioTime::ZERO,
@@ -158,7 +159,7 @@ fn transitions_start_and_end_faults() {
 
 #[test]
 fn triggered_fault_is_replaced_when_it_fires() {
-    let mut active = active(vec![Crash { target: target("n1") }.into()]);
+    let mut active = none_started(vec![Crash { target: target("n1") }.into()]);
     let timed = Fault::new(700, Some(50), Crash { target: target("n2") });
 
     active.replace_triggered(0, timed.clone());
@@ -189,7 +190,7 @@ fn flapping_does_not_affect_overlapping_partition() {
         down_ms: 10,
         up_ms: 10,
     };
-    let mut active = active(vec![flapping.into(), partition_n1_from_n2()]);
+    let mut active = none_started(vec![flapping.into(), partition_n1_from_n2()]);
     let [flapping_id, partition_id] = [0, 1];
 
     active.flap(flapping_id, LINKS_DOWN);
@@ -242,7 +243,7 @@ fn with_started(fresh: &ActiveFaults, started: &BTreeMap<u32, Activity>) -> Acti
     for (fault, activity) in started.iter().rev() {
         active.start(*fault, ROLE_HOLDER);
         if *activity == Activity::Dormant {
-            active.flap(*fault, false);
+            active.flap(*fault, LINKS_UP);
         }
     }
 
@@ -268,53 +269,88 @@ fn assert_is_combination(combined: &ActiveFaults, parts: &[ActiveFaults]) {
     }
 }
 
-proptest! {
-    /// After any sequence of starts and ends, the state depends only on the active faults.
-    #[test]
-    fn state_depends_only_on_active_faults(
-        kinds in prop::collection::vec(any_kind(), 1..8),
-        steps in prop::collection::vec((any::<prop::sample::Index>(), 0u8..4), 0..40),
-    ) {
-        // Any other step starts its fault.
-        const END: u8 = 0;
-        const FLAP_UP: u8 = 1;
+/// What happens to one fault.
+#[derive(Debug, Clone, Copy)]
+enum Action {
+    Start,
+    End,
+    /// Makes the fault dormant if it has started, and starts it otherwise.
+    FlapUpOrStart,
+}
 
-        let fresh = active(kinds);
-        let mut incremental = fresh.clone();
-        let mut started = BTreeMap::new();
+#[derive(Debug, Clone)]
+struct Step {
+    fault: prop::sample::Index,
+    action: Action,
+}
 
-        for (index, step) in &steps {
-            let fault = index.index(fresh.effects.len()) as u32;
-            match *step {
-                // Starts are about as common as ends, so that active sets of every size occur.
-                END => {
-                    incremental.end(fault);
-                    started.remove(&fault);
-                }
-                FLAP_UP if started.contains_key(&fault) => {
-                    incremental.flap(fault, LINKS_UP);
-                    started.insert(fault, Activity::Dormant);
-                }
-                _ => {
-                    incremental.start(fault, ROLE_HOLDER);
-                    started.insert(fault, Activity::InEffect);
-                }
+fn any_kinds() -> impl Strategy<Value = Vec<FaultKind>> {
+    prop::collection::vec(any_kind(), 1..8)
+}
+
+fn any_steps() -> impl Strategy<Value = Vec<Step>> {
+    let action = prop::sample::select(vec![Action::End, Action::FlapUpOrStart, Action::Start, Action::Start]);
+    let step = (any::<prop::sample::Index>(), action).prop_map(|(fault, action)| Step { fault, action });
+    prop::collection::vec(step, 0..40)
+}
+
+/// Applies `steps` to `state`, and returns the faults that have started and not ended.
+fn apply_steps(state: &mut ActiveFaults, steps: &[Step]) -> BTreeMap<u32, Activity> {
+    let mut started = BTreeMap::new();
+    for step in steps {
+        let fault = step.fault.index(state.effects.len()) as u32;
+        match step.action {
+            Action::End => {
+                state.end(fault);
+                started.remove(&fault);
+            }
+            Action::FlapUpOrStart if started.contains_key(&fault) => {
+                state.flap(fault, LINKS_UP);
+                started.insert(fault, Activity::Dormant);
+            }
+            Action::Start | Action::FlapUpOrStart => {
+                state.start(fault, ROLE_HOLDER);
+                started.insert(fault, Activity::InEffect);
             }
         }
+    }
+    started
+}
 
-        prop_assert_eq!(&incremental, &with_started(&fresh, &started));
-        prop_assert_eq!(incremental.active_indices().count(), started.len());
+proptest! {
+    #[test]
+    fn state_depends_only_on_active_faults(kinds in any_kinds(), steps in any_steps()) {
+        let fresh = none_started(kinds);
+        let mut state = fresh.clone();
+        let started = apply_steps(&mut state, &steps);
+
+        prop_assert_eq!(&state, &with_started(&fresh, &started));
+        prop_assert_eq!(state.active_indices().count(), started.len());
+    }
+
+    #[test]
+    fn state_combines_the_faults_that_are_in_effect(kinds in any_kinds(), steps in any_steps()) {
+        let fresh = none_started(kinds);
+        let mut state = fresh.clone();
+        let started = apply_steps(&mut state, &steps);
 
         let each_alone: Vec<ActiveFaults> = started
             .iter()
             .filter(|(_, activity)| **activity == Activity::InEffect)
             .map(|(fault, activity)| with_started(&fresh, &BTreeMap::from([(*fault, *activity)])))
             .collect();
-        assert_is_combination(&incremental, &each_alone);
+        assert_is_combination(&state, &each_alone);
+    }
+
+    #[test]
+    fn ending_all_faults_restores_the_initial_state(kinds in any_kinds(), steps in any_steps()) {
+        let fresh = none_started(kinds);
+        let mut state = fresh.clone();
+        let started = apply_steps(&mut state, &steps);
 
         for fault in started.keys() {
-            incremental.end(*fault);
+            state.end(*fault);
         }
-        prop_assert_eq!(incremental, fresh);
+        prop_assert_eq!(state, fresh);
     }
 }

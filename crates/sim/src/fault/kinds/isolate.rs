@@ -111,7 +111,11 @@ mod tests {
         };
         let all_links = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
         assert_eq!(partitioned_links(&started(from_all, leader)), all_links);
+    }
 
+    #[test]
+    fn isolated_site_loses_only_its_links_to_other_nodes() {
+        // East has nodes 1 to 3 and client host 6. West has nodes 4 and 5 and client host 7.
         let isolate_west = Isolate {
             target: target("west"),
             from_clients: false,

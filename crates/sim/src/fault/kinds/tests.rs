@@ -292,9 +292,18 @@ fn every_kind_follows_its_nemesis_policy() {
             generated.is_subset(&BTreeSet::from([*kind, FaultKindId::Latency])),
             "{kind}"
         );
+    }
+}
 
-        // A kind is impossible with fewer nodes than its minimum. The exception is a cluster of one node, into which
-        // patterns may inject any fault that affects neither links nor members.
+/// The exception is a cluster of one node, in which a fault that does not affect links is still possible.
+#[test]
+fn kind_is_impossible_with_fewer_nodes_than_its_minimum() {
+    for kind in FaultKindId::ALL {
+        let descriptor = kind.descriptor();
+        if matches!(descriptor.nemesis_policy, NemesisPolicy::Never(_)) {
+            continue;
+        }
+
         let too_few = site("a", descriptor.min_nodes as u16 - 1);
         let is_exception = too_few.nodes == 1 && !descriptor.family.affects_links();
         let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
@@ -305,18 +314,13 @@ fn every_kind_follows_its_nemesis_policy() {
 /// After a node is removed, the fault is still valid and no longer targets that node.
 #[test]
 fn every_kind_can_be_restricted_to_fewer_hosts() {
-    // Each function maps a target to its new name, or to `None` if it is removed. `smaller` is `two_sites` without n5.
+    // This is `two_sites` without n5.
     let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
     let without_n5 = |target: &Target| smaller.parse_target(target).is_ok().then(|| target.clone());
-    let keep_all = |target: &Target| Some(target.clone());
-    let rename_all = |target: &Target| Some(Target(format!("{}-new", target.0)));
 
     for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
         for kind in examples(descriptor, &two_sites()) {
-            let with_all_hosts = kind.restrict_to(&RemainingHosts(&keep_all));
-            assert_eq!(with_all_hosts.as_ref(), Some(&kind));
-
             if let Some(restricted) = kind.restrict_to(&RemainingHosts(&without_n5)) {
                 assert_eq!(
                     validate_kind(&restricted, &smaller),
@@ -325,22 +329,49 @@ fn every_kind_can_be_restricted_to_fewer_hosts() {
                 );
                 survivors += 1;
             }
+        }
 
-            // Only a fault that names no target survives the removal of all hosts.
+        assert!(survivors > 0, "{} never survives", descriptor.name);
+    }
+}
+
+#[test]
+fn keeping_all_hosts_changes_no_fault() {
+    let keep_all = |target: &Target| Some(target.clone());
+
+    for descriptor in FaultKind::DESCRIPTORS {
+        for kind in examples(descriptor, &two_sites()) {
+            let with_all_hosts = kind.restrict_to(&RemainingHosts(&keep_all));
+            assert_eq!(with_all_hosts.as_ref(), Some(&kind));
+        }
+    }
+}
+
+#[test]
+fn only_a_fault_without_targets_survives_the_removal_of_all_hosts() {
+    for descriptor in FaultKind::DESCRIPTORS {
+        for kind in examples(descriptor, &two_sites()) {
             let without_hosts = kind.restrict_to(&RemainingHosts(&|_| None));
             if target_names(&kind).is_empty() {
                 assert_eq!(without_hosts.as_ref(), Some(&kind));
             } else {
                 assert_eq!(without_hosts, None, "{kind}");
             }
+        }
+    }
+}
 
+#[test]
+fn every_kind_follows_the_renaming_of_its_targets() {
+    let rename_all = |target: &Target| Some(Target(format!("{}-new", target.0)));
+
+    for descriptor in FaultKind::DESCRIPTORS {
+        for kind in examples(descriptor, &two_sites()) {
             let renamed = kind.restrict_to(&RemainingHosts(&rename_all)).unwrap();
             let expected: BTreeSet<String> = target_names(&kind).iter().map(|name| format!("{name}-new")).collect();
             assert_eq!(target_names(&renamed), expected);
             assert_eq!(renamed.name(), descriptor.name);
         }
-
-        assert!(survivors > 0, "{} never survives", descriptor.name);
     }
 }
 

@@ -33,12 +33,14 @@ impl Steps<'_, '_> {
                 None => context.schedule.max_wait(),
             };
 
-            let Some(succeeded) = self.wait_for_command_result(command.node, limit).await else {
-                // The command is still running: at the chosen point, or after the longest wait.
-                return match measured_duration {
-                    Some(_) => self.disturb(command).await,
-                    None => None,
-                };
+            let result = self.wait_for_command_result(command.node, limit).await;
+            let Some(succeeded) = result else {
+                let is_at_chosen_point = measured_duration.is_some();
+                if is_at_chosen_point {
+                    return self.disturb(command).await;
+                }
+                // Even an undisturbed run does not finish in time.
+                return None;
             };
             if succeeded {
                 measured_duration = Some(context.now.get() - start);
@@ -81,8 +83,13 @@ impl Steps<'_, '_> {
         let sampled_kind = self.any_kind()?;
 
         // Half of the faults become crashes, if allowed. A crash also ends the command, if that runs on the same node.
-        let keeps_kind = schedule.excluded_kinds.contains(&FaultKindId::Crash) || self.sampler.one_in(2);
-        let kind = if keeps_kind { sampled_kind } else { FaultKindId::Crash };
+        let allows_crashes = !schedule.excluded_kinds.contains(&FaultKindId::Crash);
+        let becomes_crash = allows_crashes && !self.sampler.one_in(2);
+        let kind = if becomes_crash {
+            FaultKindId::Crash
+        } else {
+            sampled_kind
+        };
         let _fault = self.start(kind, node);
 
         let is_brief = self.sampler.one_in(3);

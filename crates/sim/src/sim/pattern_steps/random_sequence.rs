@@ -7,6 +7,7 @@
 use super::{FaultGuard, Steps};
 use crate::fault::kinds::{FaultKind, FaultKindId, Hold, Latency, OneWay};
 use crate::fault::schedule::Target;
+use crate::fault::trigger::TriggerEvent;
 use schism_trace::HostId;
 use schism_trace::time::DurationExt;
 use std::time::Duration;
@@ -21,6 +22,23 @@ const MAX_WAIT_FAILOVERS: u32 = 2;
 const MAX_FAILOVERS: u32 = 4;
 /// The last disk operation that a fault can select, counting from its start.
 const MAX_DISK_OPERATION: u64 = 8;
+
+/// What a step does to the faults.
+enum Action {
+    EndOldest,
+    /// The leader fails just as the other nodes return.
+    ReplaceAll,
+    RunBrief,
+    AddLasting,
+}
+
+/// What a sequence waits for between two steps.
+enum Wait {
+    Write,
+    Request,
+    Trigger(TriggerEvent),
+    Time,
+}
 
 impl<'a> Steps<'a, '_> {
     /// Takes a few random steps. Each starts or ends faults, and then waits for a reaction.
@@ -38,13 +56,11 @@ impl<'a> Steps<'a, '_> {
             let node = self.sampler.choose(&[self.leader, involved, any_node]);
             let kind = self.any_kind()?;
 
-            // Draw one of four actions: end the oldest fault, replace all faults, run a brief one, or add a lasting one.
-            match self.sampler.uniform_between(1, 6) {
-                1 if !lasting.is_empty() => drop(lasting.remove(0)),
-                // The leader fails just as another node returns.
-                2 if !lasting.is_empty() => lasting = vec![self.start(kind, self.leader)],
-                3 | 4 => self.run_brief_fault(kind, node).await,
-                _ => lasting.push(self.start(kind, node)),
+            match self.sample_action(lasting.len()) {
+                Action::EndOldest => drop(lasting.remove(0)),
+                Action::ReplaceAll => lasting = vec![self.start(kind, self.leader)],
+                Action::RunBrief => self.run_brief_fault(kind, node).await,
+                Action::AddLasting => lasting.push(self.start(kind, node)),
             }
             if lasting.len() > MAX_LASTING_FAULTS {
                 drop(lasting.remove(0));
@@ -59,6 +75,17 @@ impl<'a> Steps<'a, '_> {
         }
 
         Some(())
+    }
+
+    /// Samples an action. If there is no fault to end or replace, one is added instead.
+    fn sample_action(&mut self, active_faults: usize) -> Action {
+        match self.sampler.uniform_between(1, 6) {
+            1 | 2 if active_faults == 0 => Action::AddLasting,
+            1 => Action::EndOldest,
+            2 => Action::ReplaceAll,
+            3 | 4 => Action::RunBrief,
+            _ => Action::AddLasting,
+        }
     }
 
     /// Starts a fault on `node` or on all nodes, and ends it within one failover time.
@@ -152,26 +179,34 @@ impl<'a> Steps<'a, '_> {
         hosts.into_iter().map(|host| self.target(host)).collect()
     }
 
+    /// Samples what to wait for. Only a trigger that has occurred before is selected.
+    fn sample_wait(&mut self) -> Wait {
+        let triggers = self.context.seen_triggers();
+        match self.sampler.uniform_between(1, 10) {
+            1..=4 => Wait::Write,
+            5 => Wait::Request,
+            6..=8 if !triggers.is_empty() => Wait::Trigger(self.sampler.choose(&triggers)),
+            _ => Wait::Time,
+        }
+    }
+
     /// Waits for a random time or a random kind of event, and returns the node on which the event occurred.
     async fn wait_for_anything(&mut self, node: HostId) -> Option<HostId> {
         let context = self.context;
         let limit = MAX_WAIT_FAILOVERS * context.schedule.failover();
-        let triggers = context.seen_triggers();
 
-        // Of ten waits, four are for a write, one for a request to `node`, three for a trigger, and the rest for a time.
-        match self.sampler.uniform_between(1, 10) {
-            1..=4 => context.wait_for_write_ack_within(limit, None).await,
-            5 => {
+        match self.sample_wait() {
+            Wait::Write => context.wait_for_write_ack_within(limit, None).await,
+            Wait::Request => {
                 context.wait_for_request(node).await?;
                 Some(node)
             }
-            6..=8 if !triggers.is_empty() => {
-                let trigger = self.sampler.choose(&triggers);
+            Wait::Trigger(trigger) => {
                 context
                     .wait_for_event(limit, |event| context.firing_node(trigger, event))
                     .await
             }
-            _ => {
+            Wait::Time => {
                 let duration_ms = self.sampler.log_uniform_in([1, limit.whole_millis()]);
                 context.sleep(Duration::from_millis(duration_ms)).await;
                 None

@@ -92,7 +92,7 @@ fn porcupine_output_must_be_understood() {
     const CAS: u8 = 2;
     const DELETE: u8 = 3;
 
-    for (op, output, reason) in [
+    for (op, output, expected) in [
         (PUT, r#"{"err":"OK"}"#, ACCEPTED),
         (PUT, r#"{"err":"ErrMaybe","unknown":true}"#, ACCEPTED),
         (PUT, r#"{"err":"ErrVersion"}"#, "`err`"),
@@ -109,7 +109,7 @@ fn porcupine_output_must_be_understood() {
         let input = format!(r#"{{"op":{op},"key":"k","value":"a","expected":null}}"#);
         assert_parsed(
             &format!(r#"{{"ClientId":0,"Input":{input},"Call":0,"Output":{output},"Return":5}}"#),
-            reason,
+            expected,
         );
     }
 }

@@ -388,45 +388,57 @@ fn any_process_other_than_nemesis_is_a_client() {
     assert_eq!(reparsed.nemesis_events.len(), 1);
 }
 
+/// Returns the invocation and the acknowledgement of one operation, on two lines.
+fn acknowledged(f: &str, argument: &str, result: &str) -> String {
+    format!(
+        "{{:process 0, :type :invoke, :f {f}, :value {argument}}}\n\
+         {{:process 0, :type :ok, :f {f}, :value {result}}}\n"
+    )
+}
+
 #[test]
 fn ambiguous_history_is_not_checked_as_a_register() {
-    let events = |f: &str, argument: &str, result: &str| {
-        format!(
-            "{{:process 0, :type :invoke, :f {f}, :value {argument}}}\n\
-             {{:process 0, :type :ok, :f {f}, :value {result}}}\n"
-        )
-    };
-    let write = events(":write", "1", "1");
+    let write = acknowledged(":write", "1", "1");
 
     // Each history could belong to another data type, so the error asks for `--model` and gives a hint.
     for (text, line, hint) in [
-        (events(":enqueue", "1", "1"), 1, "--model queue"),
+        (acknowledged(":enqueue", "1", "1"), 1, "--model queue"),
         (
-            write.clone() + &events(":add", "1", "1"),
+            write.clone() + &acknowledged(":add", "1", "1"),
             3,
             "--model set or --model counter",
         ),
-        (events(":read", "nil", "{:alice 10, :bob 10}"), 1, "Elle"),
-        (write.clone() + &events(":read", "nil", "#{1 2}"), 3, "set"),
-        (events(":read", "nil", "5"), 1, "counter"),
-        (events(":write", "[7 [nil 3]]", "[7 [1 3]]"), 1, "versioned-register"),
-        (events(":append", "\"a\"", "17"), 1, "returned 17"),
-        (events(":put", "3", "3"), 1, "queue"),
-        (events(":append", "3", "3"), 1, "a string"),
+        (acknowledged(":read", "nil", "{:alice 10, :bob 10}"), 1, "Elle"),
+        (write.clone() + &acknowledged(":read", "nil", "#{1 2}"), 3, "set"),
+        (acknowledged(":read", "nil", "5"), 1, "counter"),
+        (
+            acknowledged(":write", "[7 [nil 3]]", "[7 [1 3]]"),
+            1,
+            "versioned-register",
+        ),
+        (acknowledged(":append", "\"a\"", "17"), 1, "returned 17"),
+        (acknowledged(":put", "3", "3"), 1, "queue"),
+        (acknowledged(":append", "3", "3"), 1, "a string"),
     ] {
         assert_rejected(&text, Line(line), "--model");
         assert_rejected(&text, Line(line), hint);
     }
+}
 
-    // An explicit choice of the register model is trusted.
-    assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
+#[test]
+fn explicit_register_model_is_trusted() {
+    assert_eq!(verdict(&register(&acknowledged(":read", "nil", "5"))), Some(false));
+}
 
-    // For an unknown operation, the error suggests renaming it instead of choosing a model.
-    assert_rejected(&events(":push", "3", "3"), Line(1), "rename it");
+#[test]
+fn error_for_unknown_operation_suggests_renaming_it() {
+    assert_rejected(&acknowledged(":push", "3", "3"), Line(1), "rename it");
+}
 
-    // For a cas with three arguments, it shows the expected form.
+#[test]
+fn error_for_cas_with_three_arguments_shows_the_expected_form() {
     assert_rejected(
-        &events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"),
+        &acknowledged(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"),
         Line(1),
         "[key [old new]]",
     );

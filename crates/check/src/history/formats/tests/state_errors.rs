@@ -6,13 +6,13 @@ use crate::linearizability::{CheckOptions, SearchBudget, check_columns};
 /// Returns the verdict on a write of 1 to key 0 followed by `event`, such as `:fail :cas [0 [1 2]]`, with `error`.
 /// Asserts that it is the same for EDN, for a `history.txt`, and after an export.
 fn verdict_after_write(event: &str, error: &str) -> Option<bool> {
-    let (kind, call) = event.split_once(' ').unwrap();
+    let (completion, tested_call) = event.split_once(' ').unwrap();
     let write = ":write [0 1]";
     let events = [
         (":invoke", write, "nil"),
         (":ok", write, "nil"),
-        (":invoke", call, "nil"),
-        (kind, call, error),
+        (":invoke", tested_call, "nil"),
+        (completion, tested_call, error),
     ];
 
     let mut edn = String::new();

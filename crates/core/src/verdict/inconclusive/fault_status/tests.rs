@@ -195,13 +195,9 @@ fn weaker_rules_examine_only_support() {
 }
 
 #[test]
-fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
+fn fault_on_a_role_is_untested_without_a_leader() {
     // By default, the run has an acknowledged write, and its only event starts the fault without resolving the role.
     let crash = || run(&[LEADER_CRASH]);
-    let resolved_start = EventKind::FaultStart {
-        fault: 0,
-        resolved: Some(HostId(1)),
-    };
 
     assert_rows(&[
         // A leader is reported, but the fault has found none.
@@ -214,13 +210,20 @@ fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
             crash().with_operations(&[]).with(|run| run.capabilities.leader = false),
             [untested(Leaderless)],
         ),
-        // Without roles, the leader is inferred from the writes, so a system need not report it.
-        (
-            crash().with(|run| run.output.trace.events[0].kind = resolved_start),
-            [Exercised],
-        ),
-        (crash(), [untested(Leaderless)]),
     ]);
+}
+
+#[test]
+fn system_without_roles_need_not_report_its_leader() {
+    // Both runs have an acknowledged write, from which a leader can be inferred. Their only event starts the fault.
+    let unresolved = run(&[LEADER_CRASH]);
+    let resolved_start = EventKind::FaultStart {
+        fault: 0,
+        resolved: Some(HostId(1)),
+    };
+    let resolved = run(&[LEADER_CRASH]).with(|run| run.output.trace.events[0].kind = resolved_start);
+
+    assert_rows(&[(resolved, [Exercised]), (unresolved, [untested(Leaderless)])]);
 }
 
 #[test]

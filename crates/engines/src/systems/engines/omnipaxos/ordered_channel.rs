@@ -104,6 +104,32 @@ impl ReceiveState {
             last_delivered: self.last_delivered,
         }
     }
+
+    /// Takes a sequenced frame from the peer `from`, and returns the events that can now be delivered, in order.
+    fn receive(&mut self, from: HostId, frame: SequencedMessage) -> Vec<ChannelEvent> {
+        let mut events = Vec::new();
+        if frame.session > self.session {
+            let replaces_session = self.session > 0;
+            if replaces_session {
+                events.push(ChannelEvent::Lost(u64::from(from.0)));
+            }
+            *self = ReceiveState {
+                session: frame.session,
+                ..ReceiveState::default()
+            };
+        }
+
+        let is_undelivered = frame.session == self.session && frame.number > self.last_delivered;
+        if is_undelivered {
+            self.out_of_order.insert(frame.number, frame.message);
+        }
+
+        while let Some(message) = self.out_of_order.remove(&(self.last_delivered + 1)) {
+            self.last_delivered += 1;
+            events.push(ChannelEvent::Message(message));
+        }
+        events
+    }
 }
 
 /// The work that has become due.
@@ -162,29 +188,7 @@ impl OrderedChannels {
             return vec![ChannelEvent::Message(frame.message)];
         }
 
-        let incoming = self.incoming.entry(from).or_default();
-        let mut events = Vec::new();
-        if frame.session > incoming.session {
-            // The first session does not replace another, so nothing was lost.
-            if incoming.session > 0 {
-                events.push(ChannelEvent::Lost(u64::from(from.0)));
-            }
-            *incoming = ReceiveState {
-                session: frame.session,
-                ..ReceiveState::default()
-            };
-        }
-
-        let is_undelivered = frame.session == incoming.session && frame.number > incoming.last_delivered;
-        if is_undelivered {
-            incoming.out_of_order.insert(frame.number, frame.message);
-        }
-
-        while let Some(message) = incoming.out_of_order.remove(&(incoming.last_delivered + 1)) {
-            incoming.last_delivered += 1;
-            events.push(ChannelEvent::Message(message));
-        }
-        events
+        self.incoming.entry(from).or_default().receive(from, frame)
     }
 
     /// Returns the frames to resend and the peers whose sessions timed out.

@@ -76,32 +76,36 @@ pub(crate) struct RaftRsNodeConfig {
 impl RaftRsNodeConfig {
     /// Returns the library's configuration for a node that has applied the entries up to index `applied`.
     fn library_config(&self, node: HostId, applied: u64) -> raft::Config {
-        let paper = raft::Config {
+        let common = raft::Config {
             id: u64::from(node.0),
             applied,
-            election_tick: self.election_ticks.start,
             min_election_tick: self.lease_ticks + self.election_ticks.start,
             max_election_tick: self.lease_ticks + self.election_ticks.end,
             heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
-            // One entry per message. Otherwise, a leader's no-op would accompany its entries of earlier terms, and the
-            // state of figure 8 (c) would not occur.
-            max_size_per_msg: 0,
-            // Followers learn the commit index from the next message.
-            skip_bcast_commit: true,
             ..raft::Config::default()
         };
-        if self.hooks.follows_paper {
-            return paper;
-        }
 
-        // With `check_quorum`, a follower refuses votes for `election_tick` after hearing from its leader: the lease.
-        raft::Config {
-            election_tick: self.lease_ticks,
-            max_size_per_msg: 1 << 20,
-            skip_bcast_commit: false,
-            check_quorum: true,
-            pre_vote: true,
-            ..paper
+        if self.hooks.follows_paper {
+            raft::Config {
+                election_tick: self.election_ticks.start,
+                // One entry per message. Otherwise, a leader's no-op would accompany its entries of earlier terms, and the
+                // state of figure 8 (c) would not occur.
+                max_size_per_msg: 0,
+                // Followers learn the commit index from the next message.
+                skip_bcast_commit: true,
+                ..common
+            }
+        } else {
+            // With `check_quorum`, a follower refuses votes for `election_tick` after hearing from its leader. That
+            // period is the lease.
+            raft::Config {
+                election_tick: self.lease_ticks,
+                max_size_per_msg: 1 << 20,
+                skip_bcast_commit: false,
+                check_quorum: true,
+                pre_vote: true,
+                ..common
+            }
         }
     }
 }

@@ -310,33 +310,7 @@ impl Replica {
         batch: &mut ResponseBatch,
     ) -> io::Result<Vec<Completion>> {
         while self.raw.has_ready() {
-            let mut ready = self.raw.ready();
-            let leader_messages = ready.take_messages();
-            let mut after_persist = Vec::new();
-            // A leader may send entries while it writes them (Raft dissertation, section 10.2.1). The paper's does not.
-            if self.hooks.follows_paper {
-                after_persist = leader_messages;
-            } else {
-                self.send_messages(leader_messages, mailbox, batch);
-            }
-            for read in ready.take_read_states() {
-                self.completed.push(Completion::Read(read));
-            }
-
-            self.persist(&mut ready).await?;
-            self.apply(ready.take_committed_entries());
-            after_persist.extend(ready.take_persisted_messages());
-            self.send_messages(after_persist, mailbox, batch);
-
-            // Once raft-rs knows that the entries are stored, it may commit and send more.
-            let mut light = self.raw.advance_append(ready);
-            if let Some(index) = light.commit_index() {
-                self.commit(index);
-            }
-            self.send_messages(light.take_messages(), mailbox, batch);
-            self.apply(light.take_committed_entries());
-            self.raw.advance_apply();
-
+            self.process_next_ready(mailbox, batch).await?;
             self.after_step();
             self.compact().await?;
         }
@@ -345,6 +319,37 @@ impl Replica {
             self.recorder.record_progress(&self.raw.raft);
         }
         Ok(std::mem::take(&mut self.completed))
+    }
+
+    /// Stores, applies and sends the contents of one `Ready`, and then whatever storing it has made possible.
+    async fn process_next_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
+        let mut ready = self.raw.ready();
+
+        // A leader may send entries while it writes them (Raft dissertation, section 10.2.1). The paper's does not.
+        let mut held_messages = Vec::new();
+        if self.hooks.follows_paper {
+            held_messages = ready.take_messages();
+        } else {
+            self.send_messages(ready.take_messages(), mailbox, batch);
+        }
+        for read in ready.take_read_states() {
+            self.completed.push(Completion::Read(read));
+        }
+
+        self.persist(&mut ready).await?;
+        self.apply(ready.take_committed_entries());
+        held_messages.extend(ready.take_persisted_messages());
+        self.send_messages(held_messages, mailbox, batch);
+
+        // Once raft-rs knows that the entries are stored, it may commit and send more.
+        let mut light = self.raw.advance_append(ready);
+        if let Some(index) = light.commit_index() {
+            self.commit(index);
+        }
+        self.send_messages(light.take_messages(), mailbox, batch);
+        self.apply(light.take_committed_entries());
+        self.raw.advance_apply();
+        Ok(())
     }
 
     /// Stores the snapshot, entries, vote and commit index of `ready`, and records them in the trace.

@@ -273,26 +273,31 @@ impl BuggyService {
     /// Confirms leadership with a majority and waits for the read index to be applied, unless the injected bug skips a
     /// step. On failure, returns the leader hint as the error.
     async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
-        if !matches!(self.bug, Bug::ReadNotAwaited | Bug::ReadBeforeNoop) {
-            return self.inner.confirm_leadership().await;
+        match self.bug {
+            // Bug: the read does not wait for any entry to be applied.
+            Bug::ReadNotAwaited => self.confirm_without_read_index().await,
+            // Bug: the read waits for the local commit index instead of the read index. At the start of its term, a
+            // leader may not know its predecessor's commit index.
+            Bug::ReadBeforeNoop => {
+                let committed = lock(&self.disk).committed;
+                self.confirm_without_read_index().await?;
+                self.raft
+                    .wait(None)
+                    .applied_index_at_least(committed.map(|committed| committed.index), "read")
+                    .await
+                    .map_err(|_| None)?;
+                Ok(())
+            }
+            _ => self.inner.confirm_leadership().await,
         }
+    }
 
-        // Bug: the read index is discarded, and the local commit index is used instead. At the start of its term, a
-        // leader may not know its predecessor's commit index.
-        let committed = lock(&self.disk).committed;
+    /// Confirms leadership with a majority, and discards the read index. A failure carries no leader hint.
+    async fn confirm_without_read_index(&self) -> Result<(), Option<HostId>> {
         self.raft
             .get_read_log_id(ReadPolicy::ReadIndex)
             .await
             .map_err(|_| None)?;
-
-        // Bug: `ReadNotAwaited` does not even wait for that index.
-        if self.bug == Bug::ReadBeforeNoop {
-            self.raft
-                .wait(None)
-                .applied_index_at_least(committed.map(|committed| committed.index), "read")
-                .await
-                .map_err(|_| None)?;
-        }
         Ok(())
     }
 

@@ -227,16 +227,16 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
             .log
             .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
 
-        if self.bug == Bug::FlushTimeoutIgnored {
-            self.flush_with_timeout(callback);
-            return Ok(());
+        match self.bug {
+            Bug::FlushTimeoutIgnored => self.flush_with_timeout(callback),
+            // Bug: the entries are reported as durable before the flush completes.
+            Bug::AcknowledgedBeforeSync => {
+                self.queue.flush(|_| ());
+                callback.io_completed(Ok(()));
+            }
+            // Bug: the entries are reported as durable without any flush.
+            _ => callback.io_completed(Ok(())),
         }
-
-        // Bug: the entries are reported as durable before the flush completes, or without any flush.
-        if self.bug == Bug::AcknowledgedBeforeSync {
-            self.queue.flush(|_| ());
-        }
-        callback.io_completed(Ok(()));
         Ok(())
     }
 

@@ -192,24 +192,27 @@ impl BuggyClient {
         let inner = HostNetworkFactory::new(self.host.clone())
             .new_client(self.target, &EmptyNode {})
             .await;
-        let late = self.late.clone();
-        let (sender, response) = oneshot::channel();
+        let late_response = self.late.clone();
+        let (response_tx, response_rx) = oneshot::channel();
         self.host.spawn(async move {
             // The call outlasts the caller's timeout, so that its response can arrive late.
             let result = inner.append(request, heartbeat * 20).await;
 
             // If the caller has stopped waiting, keep the response for the next request.
-            if let Err(Ok(unread)) = sender.send(result) {
-                *lock(&late) = Some(unread);
+            let delivery = response_tx.send(result);
+            if let Err(undelivered) = delivery
+                && let Ok(response) = undelivered
+            {
+                *lock(&late_response) = Some(response);
             }
         });
 
         // Bug: the late response to an earlier request is returned for this one.
-        if let Some(unread) = lock(&self.late).take() {
-            return Ok(unread);
+        if let Some(earlier_response) = lock(&self.late).take() {
+            return Ok(earlier_response);
         }
-        match self.host.timeout(heartbeat, response).await {
-            Some(Ok(response)) => response,
+        match self.host.timeout(heartbeat, response_rx).await {
+            Some(Ok(result)) => result,
             _ => Err(RPCError::Network(NetworkError::from_string("no response"))),
         }
     }

@@ -245,8 +245,12 @@ impl BuggyStateMachine {
         ];
         self.inner.persist_with_snapshot(changes).await?;
 
-        // Despite its name, `self.disk` is the copy in memory, which is intact. Queue its vote and log for the next
-        // commit.
+        self.queue_vote_and_log();
+        Ok(())
+    }
+
+    /// Queues the vote and the log, as they are in memory, for the next disk commit.
+    fn queue_vote_and_log(&self) {
         let disk = lock(&self.disk);
         if let Some(vote) = disk.vote {
             self.queue.push(RaftStateChange::Vote(vote));
@@ -257,7 +261,6 @@ impl BuggyStateMachine {
         self.queue.push(RaftStateChange::Committed(disk.committed));
         self.queue
             .push(RaftStateChange::Append(disk.log.values().cloned().collect()));
-        Ok(())
     }
 
     /// Replaces the state with a snapshot. With [`Bug::SnapshotMerged`], keys missing from the snapshot keep their old
