@@ -282,8 +282,8 @@ async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hy
 fn native_index() -> String {
     INDEX
         .replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1)
-        .replacen("{{own-scripts}}", &html_page::csp_inline_script_sources(INDEX), 1)
-        .replacen("{{page-script}}", &html_page::csp_script_source(), 1)
+        .replace("{{own-scripts}}", &html_page::csp_inline_script_sources(INDEX))
+        .replace("{{page-script}}", &html_page::csp_script_source())
         .replacen("{{page-style}}", &html_page::csp_style_source(), 1)
 }
 
@@ -527,7 +527,7 @@ mod tests {
 
     #[test]
     fn policy_extends_page_policy_and_allows_viewer_script() {
-        let index = INDEX.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
+        let index = INDEX.replace("{{page-script}}", &html_page::csp_script_source());
         let policy = content_security_policy(&index);
 
         assert!(policy.starts_with("default-src 'none'; "), "{policy}");
