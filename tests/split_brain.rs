@@ -184,12 +184,7 @@ impl Case {
         let whole_case = 0..self.duration_ms;
 
         if let Some(chaos) = self.message_chaos() {
-            let all_messages = Messages {
-                from: Vec::new(),
-                to: Vec::new(),
-                kinds: Vec::new(),
-                chaos,
-            };
+            let all_messages = Messages::all(chaos);
             scenario.inject(whole_case.clone(), all_messages);
         }
 

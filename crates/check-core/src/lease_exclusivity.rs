@@ -259,6 +259,19 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
     let mut grantors: BTreeMap<HostId, Grantor> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
+            // With a lease to no node, a starting process reports when it would first grant one.
+            EventKind::Lease {
+                to: HostId::WORLD,
+                local_time,
+                until,
+                ..
+            } => {
+                let first_grant = until.max(local_time);
+                let grantor = grantors.entry(event.host).or_default();
+                if let Some(violation) = grantor.check_restart(event, first_grant) {
+                    return Some(violation);
+                }
+            }
             EventKind::Lease {
                 to,
                 term,
@@ -275,18 +288,12 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
                     expiry: until,
                 };
 
-                // With a lease to nobody, a starting process reports when it would first grant one.
-                let violation = if to == HostId::WORLD {
-                    grantor.check_restart(event, until.max(local_time))
-                } else {
-                    grantor.record_grant(event, grant)
-                };
-                if violation.is_some() {
-                    return violation;
+                if let Some(violation) = grantor.record_grant(event, grant) {
+                    return Some(violation);
                 }
             }
             // A grant becomes binding once the grantor sends a reply to the holder.
-            EventKind::Send { to, class, .. } if class == class.reply() => {
+            EventKind::Send { to, class, .. } if class.can_be_reply() => {
                 if let Some(grantor) = grantors.get_mut(&event.host) {
                     grantor.record_reply(to);
                 }

@@ -103,6 +103,11 @@ impl MessageKind {
         }
     }
 
+    /// Returns whether this is a kind of reply, or a kind that is used in both directions.
+    pub fn can_be_reply(self) -> bool {
+        self == self.reply()
+    }
+
     /// Returns the name used in scenario files.
     pub fn name(self) -> &'static str {
         self.into()

@@ -76,20 +76,20 @@ fn explain_violation(
     let since = violation.certificate.since;
     let at = violation.certificate.at?;
 
-    match violation.check {
-        // Any delay while the lease is valid can extend it by as much, so a delay as long as the overlap is enough.
-        CheckName::LeaseExclusivity => {
-            let lease_start = since.unwrap_or(at) - lease;
-            let overlap = since.map(|since| at - since);
-            describe_overload(delay, &(lease_start..at), overlap)
+    let period = match (violation.check, since) {
+        (CheckName::LeaseExclusivity, Some(since)) => {
+            // Any delay while the lease is valid can extend it by as much, so one as long as the overlap is enough.
+            let lease_start = since - lease;
+            let overlap = at - since;
+            return describe_overload(delay, &(lease_start..at), Some(overlap));
         }
+        (CheckName::LeaseExclusivity, None) => (at - lease)..at,
         // The other safety checks must hold under any delay.
-        check if check.is_safety() => None,
-        _ => {
-            let from = since.unwrap_or(at - recovery);
-            describe_overload(delay, &(from..at), None)
-        }
-    }
+        (check, _) if check.is_safety() => return None,
+        (_, Some(since)) => since..at,
+        (_, None) => (at - recovery)..at,
+    };
+    describe_overload(delay, &period, None)
 }
 
 /// Describes the delay in a period if it reaches either [`OVERLOAD_PERCENT`] or `limit`.

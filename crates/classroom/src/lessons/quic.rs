@@ -262,12 +262,7 @@ mod tests {
             loss_ppm,
             ..MessageChaos::NONE
         };
-        let kind = Messages {
-            from: Vec::new(),
-            to: Vec::new(),
-            kinds: Vec::new(),
-            chaos,
-        };
+        let kind = Messages::all(chaos);
         vec![Fault::new(0, None, kind)]
     }
 

@@ -66,12 +66,7 @@ fn five_triggered_faults() -> Vec<Fault> {
         loss_ppm: 300_000,
         ..MessageChaos::NONE
     };
-    let loss = Messages {
-        from: vec![],
-        to: vec![],
-        kinds: vec![],
-        chaos,
-    };
+    let loss = Messages::all(chaos);
 
     // Each fault has the time from which it waits, its event and a delay, in milliseconds. They are out of order on
     // purpose, because the recording must sort them by start time.

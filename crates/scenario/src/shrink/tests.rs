@@ -614,12 +614,7 @@ fn with_scheduled_message_loss(base: &RunSpec) -> RunSpec {
             loss_ppm: 1000,
             ..MessageChaos::default()
         };
-        let kind = Messages {
-            from: Vec::new(),
-            to: Vec::new(),
-            kinds: Vec::new(),
-            chaos,
-        };
+        let kind = Messages::all(chaos);
         spec.faults.push(Fault::new(9000, Some(500), kind));
         spec.message_faults = None;
     })

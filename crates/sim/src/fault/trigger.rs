@@ -138,7 +138,7 @@ impl TriggerEvent {
             (TriggerEvent::MembersJoint, EventKind::Members { joint, .. }) => !joint.is_empty(),
             (TriggerEvent::ReplySent, EventKind::Send { class, .. }) => {
                 // `reply()` maps a reply to itself. It does the same for a segment, which need not be a reply.
-                let is_reply = class == class.reply() && class != MessageKind::Segment;
+                let is_reply = class.can_be_reply() && class != MessageKind::Segment;
                 let is_for_client = matches!(class, MessageKind::RequestReply | MessageKind::MembersReply);
                 is_reply && !is_for_client
             }

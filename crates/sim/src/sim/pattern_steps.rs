@@ -129,7 +129,7 @@ impl Steps<'_, '_> {
         let mut voters = self.context.peers(winner);
         voters.retain(|node| *node != self.leader);
         let voter_outages = self.power_off_all(voters, None);
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
 
         // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
         drop(voter_outages);
@@ -239,7 +239,7 @@ impl Steps<'_, '_> {
             to: vec![self.target(self.leader)],
         });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
-        self.sleep([timeout_ms * 3 / 2, timeout_ms * 5 / 2]).await;
+        self.sleep_random([timeout_ms * 3 / 2, timeout_ms * 5 / 2]).await;
         Some(())
     }
 
@@ -252,14 +252,14 @@ impl Steps<'_, '_> {
             to: vec![self.target(client)],
         });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
-        self.sleep([timeout_ms, 2 * timeout_ms]).await;
+        self.sleep_random([timeout_ms, 2 * timeout_ms]).await;
 
         let _crash = if self.sampler.one_in(2) {
             Some(self.crash(self.leader))
         } else {
             None
         };
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
         Some(())
     }
 
@@ -273,13 +273,9 @@ impl Steps<'_, '_> {
             reorder_ms,
             ..MessageChaos::NONE
         };
-        // Empty lists select all hosts and all kinds of messages.
-        let _delays = self.context.inject(Messages {
-            from: Vec::new(),
-            to: Vec::new(),
-            kinds: Vec::new(),
-            chaos: reordering,
-        });
+
+        // Each fault lasts until its guard is dropped, at the end of the pattern.
+        let _delays = self.context.inject(Messages::all(reordering));
 
         // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
         let all_nodes = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
@@ -294,7 +290,7 @@ impl Steps<'_, '_> {
             chaos: reordering_and_duplication,
         });
 
-        self.sleep([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;
+        self.sleep_random([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;
         self.context.wait_for_write_ack(None).await;
 
         let _crash = self.crash(self.leader);
@@ -343,10 +339,10 @@ impl Steps<'_, '_> {
         // A follower falls far behind, and then catches up.
         let follower = self.sampler.choose(&context.peers(self.leader));
         let absence = self.isolate(follower);
-        self.sleep([failover_ms, 4 * failover_ms]).await;
+        self.sleep_random([failover_ms, 4 * failover_ms]).await;
 
         drop(absence);
-        self.sleep([failover_ms / 2, failover_ms]).await;
+        self.sleep_random([failover_ms / 2, failover_ms]).await;
         context.wait_for_write_ack(None).await?;
         let leader = context.sim_state.recorder().leader()?;
         if leader == follower {
@@ -383,7 +379,7 @@ impl Steps<'_, '_> {
             from: vec![self.target(self.leader)],
             to: vec![self.target(follower)],
         });
-        self.sleep([failover_ms / 4, failover_ms * 3 / 2]).await;
+        self.sleep_random([failover_ms / 4, failover_ms * 3 / 2]).await;
         Some(())
     }
 
@@ -395,7 +391,7 @@ impl Steps<'_, '_> {
         }
 
         let _crash = self.crash(self.leader);
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
         Some(())
     }
 
@@ -474,7 +470,7 @@ impl<'a> Steps<'a, '_> {
     async fn power_cycle(&mut self, earlier: Vec<FaultGuard<'a>>) -> Option<()> {
         let _leader = self.power_off(self.leader, None);
         let followers = self.power_off_all(self.context.peers(self.leader), None);
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
 
         drop(earlier);
         drop(followers);
@@ -514,11 +510,11 @@ impl<'a> Steps<'a, '_> {
         Some((candidate, voter))
     }
 
-    async fn sleep(&mut self, range_ms: [u64; 2]) {
+    async fn sleep_random(&mut self, range_ms: [u64; 2]) {
         self.context.sleep(self.sampler.duration_in(range_ms)).await;
     }
 
-    /// Like [`Self::sleep`], for a range that suits a system whose responses take a few round trips.
+    /// Like [`Self::sleep_random`], for a range that suits a system whose responses take a few round trips.
     async fn sleep_scaled(&mut self, range_ms: [u64; 2]) {
         let duration_ms = self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale;
         self.context.sleep(Duration::from_millis(duration_ms)).await;

@@ -428,15 +428,17 @@ impl LoadBalancer {
         // The queue grows by the excess load. It is saturated once the wait leaves no time for a response.
         let no_slowdown = 1.0;
         let max_wait_s = self.timeout_s - self.response_s(no_slowdown) - self.network_s();
-        let saturated_s = capacity * max_wait_s / (each_per_s - capacity);
+        let max_queue_length = capacity * max_wait_s;
+        let excess_per_s = each_per_s - capacity;
+        let time_to_saturate_s = max_queue_length / excess_per_s;
 
         // Predict only if that happens, with a margin of 20 %, before the measurement window at the end of the surge.
-        let is_saturated_before_window = 1.2 * saturated_s + WINDOW_S <= self.surge_s;
+        let is_saturated_before_window = 1.2 * time_to_saturate_s + WINDOW_S <= self.surge_s;
         if is_saturated_before_window {
             let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, \
                 plus the client timeout";
-            let first_timeout = (saturated_s + self.timeout_s, "s");
-            let tolerance = Absolute(0.15 * saturated_s);
+            let first_timeout = (time_to_saturate_s + self.timeout_s, "s");
+            let tolerance = Absolute(0.15 * time_to_saturate_s);
             claims.add(FIRST_TIMEOUT, name, first_timeout, tolerance, rationale);
 
             let rationale =

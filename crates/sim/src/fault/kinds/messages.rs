@@ -24,6 +24,18 @@ pub struct Messages {
     pub chaos: MessageChaos,
 }
 
+impl Messages {
+    /// Applies `chaos` to the messages of all kinds between all hosts.
+    pub fn all(chaos: MessageChaos) -> Messages {
+        Messages {
+            from: Vec::new(),
+            to: Vec::new(),
+            kinds: Vec::new(),
+            chaos,
+        }
+    }
+}
+
 impl fmt::Display for Messages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
@@ -225,12 +237,7 @@ mod tests {
 
     #[test]
     fn invalid_fields_are_reported() {
-        let messages = |chaos| Messages {
-            from: vec![],
-            to: vec![],
-            kinds: vec![],
-            chaos,
-        };
+        let messages = |chaos| Messages::all(chaos);
 
         assert!(validation_error(messages(MessageChaos::NONE)).contains("no effect on any message"));
 

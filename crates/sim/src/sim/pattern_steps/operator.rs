@@ -98,7 +98,7 @@ impl Steps<'_, '_> {
         } else {
             [schedule.failover_ms, 2 * schedule.failover_ms]
         };
-        self.sleep(range_ms).await;
+        self.sleep_random(range_ms).await;
         Some(())
     }
 
@@ -162,7 +162,7 @@ impl Steps<'_, '_> {
         }
 
         let failover_ms = self.context.schedule.failover_ms;
-        self.sleep([failover_ms / 4, failover_ms]).await;
+        self.sleep_random([failover_ms / 4, failover_ms]).await;
         Some(())
     }
 

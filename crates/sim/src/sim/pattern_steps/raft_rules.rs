@@ -139,7 +139,7 @@ impl<'a> Steps<'a, '_> {
         // The voter's campaign deposes the leader, whose longer log then wins it the next election.
         let isolation = self.isolate(voter);
         self.wait_for_campaign(|node| node == voter).await?;
-        self.sleep(ROUND_TRIPS_MS).await;
+        self.sleep_random(ROUND_TRIPS_MS).await;
 
         drop(isolation);
         self.context.wait_for_election(|node| node == leader).await?;
@@ -240,7 +240,7 @@ impl<'a> Steps<'a, '_> {
         }
 
         let _losses = self.power_off_all(self.context.topology.node_ids().collect(), None);
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
         Some(())
     }
 
@@ -259,7 +259,7 @@ impl<'a> Steps<'a, '_> {
         self.context.wait_for_peer_message(Some(old)).await;
 
         let _loss = self.power_off(old, None);
-        self.sleep(RESTART_MS).await;
+        self.sleep_random(RESTART_MS).await;
         Some(())
     }
 

@@ -189,25 +189,9 @@ impl BuggyClient {
         request: AppendEntriesRequest<TypeConfig>,
         heartbeat: Duration,
     ) -> RpcResult<AppendResult<TypeConfig>> {
-        let inner = HostNetworkFactory::new(self.host.clone())
-            .new_client(self.target, &EmptyNode {})
-            .await;
-        let late_response = self.late.clone();
-        let (response_tx, response_rx) = oneshot::channel();
-        self.host.spawn(async move {
-            // The call outlasts the caller's timeout, so that its response can arrive late.
-            let result = inner.append(request, heartbeat * 20).await;
+        let response_rx = self.spawn_append(request, heartbeat).await;
 
-            // If the caller has stopped waiting, keep the response for the next request.
-            let delivery = response_tx.send(result);
-            if let Err(undelivered) = delivery
-                && let Ok(response) = undelivered
-            {
-                *lock(&late_response) = Some(response);
-            }
-        });
-
-        // Bug: the late response to an earlier request is returned for this one.
+        // Bug: the late response to an earlier request is returned for this one, whose own response becomes late in turn.
         if let Some(earlier_response) = lock(&self.late).take() {
             return Ok(earlier_response);
         }
@@ -215,6 +199,32 @@ impl BuggyClient {
             Some(Ok(result)) => result,
             _ => Err(RPCError::Network(NetworkError::from_string("no response"))),
         }
+    }
+
+    /// Sends an append in the background. If the returned receiver has been dropped when the response arrives, keeps the
+    /// response for the next request.
+    async fn spawn_append(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+        heartbeat: Duration,
+    ) -> oneshot::Receiver<RpcResult<AppendResult<TypeConfig>>> {
+        let inner = HostNetworkFactory::new(self.host.clone())
+            .new_client(self.target, &EmptyNode {})
+            .await;
+        let late_response = self.late.clone();
+        let (response_tx, response_rx) = oneshot::channel();
+
+        self.host.spawn(async move {
+            // The call outlasts the caller's timeout, so that its response can arrive late.
+            let result = inner.append(request, heartbeat * 20).await;
+
+            let undelivered = response_tx.send(result).err();
+            if let Some(Ok(response)) = undelivered {
+                *lock(&late_response) = Some(response);
+            }
+        });
+
+        response_rx
     }
 }
 
