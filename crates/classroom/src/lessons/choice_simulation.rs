@@ -94,13 +94,17 @@ fn validate_choice(
     choice: &AnswerChoice,
     criteria: &[SuccessCriterion],
 ) -> Result<(), ValidationError> {
+    if choice.simulation.is_some() && choice.not_simulated.is_some() {
+        let problem = format!("choice `{}` has both `simulation` and `not_simulated`", choice.text);
+        return Err(ValidationError::new(problem, "remove one of them"));
+    }
+
     let is_exempt = !choice.correct && choice.not_simulated.is_some();
-    if is_exempt && choice.simulation.is_none() {
+    if is_exempt {
         return Ok(());
     }
 
-    // A choice must not have both a simulation and a reason for having none.
-    let (Some(simulation), None) = (&choice.simulation, &choice.not_simulated) else {
+    let Some(simulation) = &choice.simulation else {
         let help = "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
         return Err(ValidationError::new(
             format!("choice `{}` has no simulation", choice.text),
@@ -283,6 +287,11 @@ mod tests {
                 "simulation = { variant = \"budget\" }",
                 "simulation = { variant = \"bugdet\" }",
                 "did you mean `budget`?",
+            ),
+            (
+                "simulation = { variant = \"budget\" }",
+                "simulation = { variant = \"budget\" }\nnot_simulated = \"it is obvious\"",
+                "has both",
             ),
             ("retries = 5", "retries = 500", "`retries` is 500"),
             ("retries = 5", "retrys = 5", "unknown field `retrys`"),
