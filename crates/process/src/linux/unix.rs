@@ -198,6 +198,7 @@ impl<F: Clone> UnixSocket<F> {
     /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
     pub(super) fn write(&self, bytes: &[u8], files: &[F], to: Option<&UnixSocket<F>>) -> Result<usize, Errno> {
         let peer = match to {
+            Some(to) if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
             Some(to) => to.inbox.clone(),
             None => self.peer.borrow().clone().ok_or(Errno::ENOTCONN)?,
         };

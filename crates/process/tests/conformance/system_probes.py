@@ -194,6 +194,14 @@ def unix_datagram_to_a_name():
     return *server.recvfrom(9), server.close() or attempt(client.sendto, b"x", "server")
 
 
+@probe()
+def unix_datagram_to_a_stream_socket():
+    server = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    server.bind("server")
+    client = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    return attempt(client.sendto, b"x", "server")
+
+
 @probe(variants=UNIX_TYPES)
 def unix_socket_passes_descriptors(socket_type):
     (first, second), (reader, writer) = socket.socketpair(type=socket_type), os.pipe()

@@ -1,7 +1,7 @@
 //! Sockets, apart from reading and writing.
 
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
-use crate::linux::descriptor::{Object, OpenFile, encode_address};
+use crate::linux::descriptor::{Object, OpenFile, PassedFile, encode_address};
 use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
 use crate::linux::socket_options::{self, OptionKey};
 use crate::linux::tcp::TcpSocket;
@@ -210,7 +210,7 @@ impl Thread {
     }
 
     /// Returns the `struct ucred` of a socket's peer. Every peer appears to be the caller's own user.
-    fn peer_credentials(&self, socket: &UnixSocket) -> Vec<u8> {
+    fn peer_credentials(&self, socket: &UnixSocket<PassedFile>) -> Vec<u8> {
         let user = match self.process.credentials.get() {
             Some(credentials) => credentials.user.effective,
             None => self.user_in_namespace(),
