@@ -112,7 +112,7 @@ fn algorithms_match_brute_force_with_valid_certificates() {
 fn presence_algorithm_matches_brute_force() {
     let mut passes = 0;
     let mut violations = 0;
-    for seed in seeds(30_000) {
+    for seed in seeds(60_000) {
         let report = assert_matches_brute_force(seed, &small_history_with(seed, HistoryKind::Creates));
         for key in report
             .keys
