@@ -239,6 +239,6 @@ fn single_node_is_its_own_majority() {
 
     let run = run(&scenario, ReplicationPolicy::Lease, 0);
 
-    assert_clean(&run);
+    assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
     assert!(run.outcome.acked >= 485, "{} of 500", run.outcome.acked);
 }
