@@ -73,7 +73,7 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
     match result.take() {
         Some(Ok(())) => Ok(()),
         Some(Err(exit)) => Err(EnvironmentError::ExitAtStartup { command, exit }),
-        // The simulation itself has failed, so the program's silence proves nothing.
+        // The simulation itself has failed, so the program's silence is inconclusive.
         None if simulated.is_err() => Ok(()),
         None => Err(EnvironmentError::SilentAtStartup {
             command,

@@ -207,7 +207,7 @@ impl EventRecorder {
     }
 
     fn time_within_step(&self) -> TrueTime {
-        // Time stands still while a task is polled, so the first call of each poll caches it.
+        // Time does not advance while a task is polled, so the first call of each poll caches it.
         let poll_time_ns = self.poll_time_ns.load(Ordering::Relaxed);
         if poll_time_ns != UNKNOWN_TIME {
             return TrueTime::from_nanos(poll_time_ns);
