@@ -79,7 +79,7 @@ impl RunDriver<'_> {
         }
     }
 
-    /// Starts the node processes, waits until they are ready, and then starts the run's clock.
+    /// Starts the node processes, waits until they are ready, and then starts scenario time.
     ///
     /// # Errors
     /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
@@ -95,7 +95,7 @@ impl RunDriver<'_> {
             result = self.wait_until_ready(clients) => result?,
         }
 
-        self.sim_state.recorder().start_real_time(std::time::Instant::now());
+        self.sim_state.recorder().end_warm_up();
         Ok(())
     }
 

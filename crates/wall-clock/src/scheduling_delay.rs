@@ -99,7 +99,7 @@ fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> S
         previous_waits = waits;
         sampled_at += length;
 
-        if sim_state.recorder().has_started() {
+        if sim_state.recorder().scenario_start().is_some() {
             let now = sim_state.recorder().scenario_time();
             let period = (now - length)..now;
             samples.push(DelaySample { period, delay });

@@ -57,7 +57,7 @@ pub(super) async fn run(client: &mut Client, used: UsedWrites, timeout: Duration
     }
     let ready_after = started.elapsed();
 
-    // This step needs its own limit: on the wall clock, no operation times out before the run's clock has started.
+    // The cluster is ready, so a node that is slow to respond must not delay the scenario for long.
     let trial = tokio::time::timeout(timeout, client.try_operations(used)).await;
     Ok(if trial.is_ok() { started.elapsed() } else { ready_after })
 }

@@ -13,7 +13,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
-use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -53,9 +52,9 @@ pub struct EventRecorder {
     /// this instant.
     epoch: Instant,
     offsets_ns: Vec<AtomicU64>,
-    /// If real time replaces simulated time, the start of the run once it has started.
-    real_start: Option<OnceLock<std::time::Instant>>,
-    /// The simulated time at which the warm-up ended, or [`UNKNOWN_TIME`] until then.
+    /// If real time replaces simulated time, the start of the run on the machine's clock.
+    real_start: Option<std::time::Instant>,
+    /// The true time at which the warm-up ended, or [`UNKNOWN_TIME`] until then.
     scenario_start_ns: AtomicU64,
 }
 
@@ -135,8 +134,8 @@ impl EventRecorder {
         self.scenario_start_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
     }
 
-    /// Starts scenario time. Call this between two steps.
-    pub(crate) fn end_warm_up(&self) {
+    /// Starts scenario time. In a simulation, call this between two steps.
+    pub fn end_warm_up(&self) {
         self.scenario_start_ns.store(self.now().as_nanos(), Ordering::Relaxed);
 
         let mut log = lock(&self.log);
@@ -147,7 +146,7 @@ impl EventRecorder {
         log.warm_up_events = log.trace.events.len();
     }
 
-    /// Returns the simulated time at which the scenario started, or `None` during the warm-up.
+    /// Returns the true time at which the scenario started, or `None` during the warm-up.
     pub fn scenario_start(&self) -> Option<TrueTime> {
         match self.scenario_start_ns.load(Ordering::Relaxed) {
             UNKNOWN_TIME => None,
@@ -165,24 +164,14 @@ impl EventRecorder {
         time.to_scenario(self.scenario_start().unwrap_or(TrueTime::NEVER))
     }
 
-    /// Uses real time instead of simulated time. Events are discarded until [`EventRecorder::start_real_time`].
+    /// Uses real time instead of simulated time, and starts the warm-up. Events are discarded until
+    /// [`EventRecorder::end_warm_up`].
     pub fn with_real_time(self) -> EventRecorder {
+        self.start_warm_up();
         EventRecorder {
-            real_start: Some(OnceLock::new()),
+            real_start: Some(std::time::Instant::now()),
             ..self
         }
-    }
-
-    /// Marks `now` as the start of a run in real time.
-    pub fn start_real_time(&self, now: std::time::Instant) {
-        if let Some(start) = &self.real_start {
-            start.get_or_init(|| now);
-        }
-    }
-
-    /// Returns `false` if the run is in real time and has not started.
-    pub fn has_started(&self) -> bool {
-        self.real_start.as_ref().is_none_or(|start| start.get().is_some())
     }
 
     /// Sets the expected number of client operations, which raises the livelock threshold.
@@ -196,9 +185,8 @@ impl EventRecorder {
     /// Returns the true time. Between steps, returns the start time of the next step.
     pub fn now(&self) -> TrueTime {
         // A run in real time uses the machine's clock.
-        if let Some(start) = &self.real_start {
-            let elapsed = start.get().map_or(Duration::ZERO, std::time::Instant::elapsed);
-            return TrueTime::ZERO + elapsed;
+        if let Some(start) = self.real_start {
+            return TrueTime::ZERO + start.elapsed();
         }
         if self.is_between_steps.load(Ordering::Relaxed) {
             return self.step_start();
@@ -312,7 +300,8 @@ impl EventRecorder {
     /// # Panics
     /// Panics if the host records so many events at one instant that it must be in a livelock.
     pub fn record(&self, host: HostId, kind: EventKind) {
-        if !self.has_started() {
+        let is_real_warm_up = self.real_start.is_some() && self.scenario_start().is_none();
+        if is_real_warm_up {
             return;
         }
 
@@ -537,11 +526,21 @@ mod tests {
     }
 
     #[test]
-    fn events_before_the_start_of_real_time_are_discarded() {
+    fn only_true_time_advances_during_a_warm_up_in_real_time() {
+        let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time();
+
+        std::thread::sleep(Duration::from_millis(1));
+
+        assert_ne!(recorder.now(), TrueTime::ZERO);
+        assert_eq!(recorder.scenario_time(), ScenarioTime::ZERO);
+    }
+
+    #[test]
+    fn events_of_a_warm_up_in_real_time_are_discarded() {
         let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time();
 
         recorder.record(HostId(1), EventKind::Pause);
-        recorder.start_real_time(Instant::now().into_std());
+        recorder.end_warm_up();
         recorder.record(HostId(1), EventKind::Resume);
 
         let kinds: Vec<EventKind> = recorder.take_trace().events.iter().map(|event| event.kind).collect();
