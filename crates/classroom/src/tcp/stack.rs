@@ -310,6 +310,11 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
+        // smoltcp does not know that the stack has terminated the connection, and would resume it.
+        if connection.failure.is_some() {
+            return;
+        }
+
         let sent = connection.machine.poll(now);
         self.sync_state(now, id, None);
         self.send_all(now, id, sent);

@@ -348,6 +348,22 @@ fn connection_times_out_when_retries_are_exhausted() {
 }
 
 #[test]
+fn reading_buffered_data_does_not_resume_a_connection_that_timed_out() {
+    let mut pair = StackPair::new(|settings| settings.retries = 2).with_drops(|at, _| at > TrueTime::from_secs(10));
+    let (client_id, server_id) = pair.connected();
+    pair.server.write(pair.now, server_id, b"unread").unwrap().unwrap();
+    pair.run(Duration::from_secs(10));
+
+    pair.client.write(pair.now, client_id, b"x").unwrap().unwrap();
+    pair.run(Duration::from_secs(8));
+    assert_eq!(pair.client.state(client_id), State::Closed);
+
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Ok(b"unread".to_vec())));
+    assert_eq!(pair.client.state(client_id), State::Closed);
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Err(TcpError::TimedOut)));
+}
+
+#[test]
 fn syn_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.syn_backlog = 2);
     let ids = [pair.connect(), pair.connect(), pair.connect()];
