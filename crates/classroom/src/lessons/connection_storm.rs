@@ -350,6 +350,19 @@ struct RunLog {
 }
 
 impl RunLog {
+    /// Returns the last sample before `time_s`, or that of an unused stack.
+    fn sample_before(&self, time_s: f64) -> StackSample {
+        let time = time_from_secs(time_s);
+        let sample = self.samples.iter().rfind(|sample| sample.at < time);
+        sample.copied().unwrap_or_default()
+    }
+
+    fn syns_dropped_in(&self, period: Period) -> u64 {
+        let at_start = self.sample_before(period.from_s).counts;
+        let at_end = self.sample_before(period.until_s).counts;
+        at_end.syn_queue_full - at_start.syn_queue_full
+    }
+
     /// Returns the time from the first accepted connection until the accept queue first overflowed.
     fn accept_queue_full_after(&self) -> Option<Duration> {
         let full = self.samples.iter().find(|sample| sample.counts.accept_queue_full > 0)?;
@@ -664,11 +677,8 @@ impl Sim {
                 STORM_START_S + f64::from(row + 1) * ROW_S,
             );
 
-            let samples: Vec<&StackSample> = log.samples.iter().filter(|sample| period.contains(sample.at)).collect();
-            let dropped_at_start = samples.first().map_or(0, |sample| sample.counts.syn_queue_full);
-            let dropped_at_end = samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
-            let dropped = dropped_at_end - dropped_at_start;
-            let half_open = samples.last().map_or(0, |sample| sample.half_open);
+            let dropped = log.syns_dropped_in(period);
+            let half_open = log.sample_before(period.until_s).half_open;
 
             let at = format!("{:.1}", f64::from(row) * ROW_S);
             let offered = requests.offered_in(period);
@@ -723,5 +733,25 @@ mod tests {
             let computed = erlang_b(slots, load);
             assert!((computed - lost).abs() < 5e-4, "{slots}, {load}: {computed}");
         }
+    }
+
+    #[test]
+    fn consecutive_periods_count_every_dropped_syn() {
+        let mut log = RunLog::default();
+        for (at_ms, syn_queue_full) in [(0, 0), (500, 10), (1000, 30), (1500, 70)] {
+            log.samples.push(StackSample {
+                at: ScenarioTime::from_millis(at_ms),
+                half_open: 0,
+                counts: DropCounters {
+                    syn_queue_full,
+                    accept_queue_full: 0,
+                },
+            });
+        }
+
+        let first = log.syns_dropped_in(Period::new(0.0, 1.0));
+        let second = log.syns_dropped_in(Period::new(1.0, 2.0));
+
+        assert_eq!(first + second, 70);
     }
 }
