@@ -14,8 +14,8 @@ use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
 use super::simulation_helpers::{
-    Period, assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, timed_fault, with_timeout,
-    workload_rng,
+    Period, assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, time_from_secs, timed_fault,
+    with_timeout, workload_rng,
 };
 use hyper::StatusCode;
 use rand::RngExt;
@@ -308,7 +308,7 @@ struct CacheSample {
     /// The name of the address: `old` or `new`.
     address: &'static str,
     /// The remaining TTL.
-    left_s: f64,
+    ttl: Duration,
 }
 
 /// The observations recorded during a run.
@@ -386,25 +386,44 @@ fn now_s(host: &Host) -> f64 {
     host.scenario_time().as_secs_f64()
 }
 
+/// An address in a DNS cache.
+#[derive(Clone, Copy)]
+struct CacheEntry {
+    address: Ipv4Addr,
+    expires: ScenarioTime,
+}
+
+impl CacheEntry {
+    fn new(address: Ipv4Addr, cached_at: ScenarioTime, ttl_s: u32) -> CacheEntry {
+        let expires = cached_at + Duration::from_secs(ttl_s.into());
+        CacheEntry { address, expires }
+    }
+
+    /// Returns the remaining TTL, unless the entry has expired.
+    fn remaining_ttl(self, now: ScenarioTime) -> Option<Duration> {
+        (now < self.expires).then(|| self.expires - now)
+    }
+}
+
 /// The DNS cache of a client or resolver, for a single name.
 struct DnsCache {
-    /// The address and its expiry time in seconds.
-    entry: Cell<Option<(Ipv4Addr, f64)>>,
+    entry: Cell<Option<CacheEntry>>,
     resolver: Cell<IterativeResolver>,
 }
 
 impl DnsCache {
-    fn new(host: &Host, entry: Option<(Ipv4Addr, f64)>) -> DnsCache {
+    fn new(host: &Host, entry: Option<CacheEntry>) -> DnsCache {
         DnsCache {
             entry: Cell::new(entry),
             resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))),
         }
     }
 
-    /// Returns the address and its remaining TTL in seconds, unless the entry has expired.
-    fn get(&self, host: &Host) -> Option<(Ipv4Addr, f64)> {
-        let (address, expires_s) = self.entry.get()?;
-        (expires_s > now_s(host)).then(|| (address, expires_s - now_s(host)))
+    /// Returns the address and its remaining TTL, unless the entry has expired.
+    fn get(&self, host: &Host) -> Option<(Ipv4Addr, Duration)> {
+        let entry = self.entry.get()?;
+        let ttl = entry.remaining_ttl(host.scenario_time())?;
+        Some((entry.address, ttl))
     }
 
     /// Resolves the name and caches the delegations.
@@ -420,15 +439,16 @@ impl DnsCache {
 async fn resolver(host: Host) {
     let cache = DnsCache::new(&host, None);
     dns::serve(host, async move |host, _| {
-        if let Some((address, left_s)) = cache.get(host) {
+        if let Some((address, ttl)) = cache.get(host) {
             request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
-            return DnsResponse::Address(address, left_s as u32);
+            return DnsResponse::Address(address, ttl.as_secs() as u32);
         }
 
         let Some((address, ttl_s)) = cache.resolve(host).await else {
             return DnsResponse::Failure;
         };
-        cache.entry.set(Some((address, now_s(host) + f64::from(ttl_s))));
+        let entry = CacheEntry::new(address, host.scenario_time(), ttl_s);
+        cache.entry.set(Some(entry));
         DnsResponse::Address(address, ttl_s)
     })
     .await;
@@ -525,8 +545,12 @@ impl Sim {
         let cached_ppm = (self.params.cached_fraction(ttl_s, 0.0) * 1e6) as u32;
         let has_record = self.variant != RESOLVER && rng::bernoulli(sample(0), cached_ppm);
 
+        let entry = CacheEntry {
+            address: self.published(host),
+            expires: time_from_secs(remaining_s),
+        };
         Client {
-            cache: DnsCache::new(host, has_record.then_some((self.published(host), remaining_s))),
+            cache: DnsCache::new(host, has_record.then_some(entry)),
             connection: RefCell::new(None),
         }
     }
@@ -564,9 +588,9 @@ impl Sim {
 
         let old = host_address(host_id(&host, "old"));
         let entry = |client: &Client| {
-            let (address, left_s) = client.cache.get(&host)?;
+            let (address, ttl) = client.cache.get(&host)?;
             let address = if address == old { "old" } else { "new" };
-            Some(CacheSample { address, left_s })
+            Some(CacheSample { address, ttl })
         };
         self.log().cache_samples = clients.iter().take(6).map(entry).collect();
     }
@@ -602,12 +626,12 @@ impl Sim {
 
     /// Returns the service's address from the client's cache, or else resolves and caches it.
     async fn look_up(&self, host: &Host, client: &Client) -> Option<Ipv4Addr> {
-        let started_s = now_s(host);
-        if let Some((address, left_s)) = client.cache.get(host) {
+        let started = host.scenario_time();
+        if let Some((address, ttl)) = client.cache.get(host) {
             request_tracing::annotate(
                 host,
                 SpanKind::Processing,
-                &format!("client cache hit, remaining TTL {left_s:.1}"),
+                &format!("client cache hit, remaining TTL {:.1}", ttl.as_secs_f64()),
             );
             return Some(address);
         }
@@ -621,8 +645,7 @@ impl Sim {
             client.cache.resolve(host).await?
         };
 
-        let expires_s = started_s + f64::from(ttl_s);
-        client.cache.entry.set(Some((address, expires_s)));
+        client.cache.entry.set(Some(CacheEntry::new(address, started, ttl_s)));
         Some(address)
     }
 
@@ -702,7 +725,9 @@ impl Sim {
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
         for (number, entry) in (1..).zip(&self.log().cache_samples) {
             match entry {
-                Some(sample) => caches.push_cells(&[&number, &sample.address, &format!("{:.0}", sample.left_s)]),
+                Some(sample) => {
+                    caches.push_cells(&[&number, &sample.address, &format!("{:.0}", sample.ttl.as_secs_f64())])
+                }
                 None => caches.push_cells(&[&number, &"not cached", &"-"]),
             }
         }
@@ -717,4 +742,21 @@ fn median_duration_s(requests: &RequestLog<RequestDetail>) -> f64 {
         Some(Duration::from_micros((duration_s * 1e6) as u64))
     });
     secs_or_nan(percentile(durations, 0.5))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remaining_ttl_is_exact() {
+        for cached_at in (0..1000).map(ScenarioTime::from_millis) {
+            let entry = CacheEntry::new(Ipv4Addr::LOCALHOST, cached_at, 60);
+            let remaining_after = |secs| entry.remaining_ttl(cached_at + Duration::from_secs(secs));
+
+            assert_eq!(remaining_after(59), Some(Duration::from_secs(1)));
+            assert_eq!(remaining_after(30), Some(Duration::from_secs(30)));
+            assert_eq!(remaining_after(60), None);
+        }
+    }
 }
