@@ -634,8 +634,9 @@ impl<'a> CounterHistory<'a> {
         }
 
         let Positions { first, last } = windows.assign(&self.adds).err()?;
-        // If one of the two reads does not exist, the other read is out of bounds on its own.
-        Some(self.too_many_between(windows.first_completed[first - 1], windows.last_invoked[last]))
+        let earlier = windows.first_completed[first - 1].expect("a read should have returned the greatest total");
+        let later = windows.last_invoked[last].expect("only a read should limit the positions of an add");
+        Some(self.too_many_between(earlier, later))
     }
 
     fn sum(&self, read: usize) -> i64 {
@@ -654,12 +655,9 @@ impl<'a> CounterHistory<'a> {
     }
 
     /// Describes two reads that differ by less than the number of increments between them.
-    ///
-    /// Without a `first` read, the increments are counted from the start of the history, and without a `second` one,
-    /// up to its end.
-    fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> ViolationEvidence {
-        let start = first.map_or(0, |op_id| self.timeline.end(op_id));
-        let end = second.map_or(u64::MAX, |op_id| self.timeline.start(op_id));
+    fn too_many_between(&self, first: usize, second: usize) -> ViolationEvidence {
+        let start = self.timeline.end(first);
+        let end = self.timeline.start(second);
         let between: Vec<usize> = self
             .adds
             .iter()
@@ -667,18 +665,14 @@ impl<'a> CounterHistory<'a> {
             .filter(|op_id| self.timeline.start(*op_id) > start && self.timeline.end(*op_id) < end)
             .collect();
 
-        let describe = |read: Option<usize>| {
-            read.map_or("the counter started at 0".to_owned(), |op_id| {
-                format!("{} {}", self.describe_read(op_id), self.sum(op_id))
-            })
-        };
+        let describe = |read: usize| format!("{} {}", self.describe_read(read), self.sum(read));
         let message = format!(
             "{}, and later {}, although {} increments started and completed in between",
             describe(first),
             describe(second),
             between.len()
         );
-        let operations: Vec<usize> = first.into_iter().chain(between).chain(second).collect();
+        let operations = [vec![first], between, vec![second]].concat();
         ViolationEvidence::new(message, &operations)
     }
 
