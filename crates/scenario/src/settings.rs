@@ -166,7 +166,8 @@ pub struct TimingConfig {
     pub response_ms: Option<u64>,
     /// The client timeout for a single attempt.
     pub attempt_timeout_ms: u64,
-    /// The client timeout for an operation, including retries.
+    /// The client timeout for an operation, including retries. No response is awaited beyond it, but the failure is
+    /// recorded only after the back-off that follows the last attempt.
     pub operation_timeout_ms: u64,
     /// The time after which a refused write is recorded as failed, instead of being retried. A node that has held a write
     /// may have replicated it, and a retry would hide that the refusal was wrong.

@@ -148,6 +148,7 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         check_output(output, call)?;
     }
 
+    // An exported history has the interned IDs of its named clients, so every 32-bit number is kept.
     let client = match require(operation, "ClientId")? {
         &Edn::Integer(client) if u32::try_from(client).is_ok() => client as u32,
         client => interner.client(client.to_interned()),
