@@ -256,53 +256,54 @@ fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Viola
 
 /// Finds the first grantor that grants a lease, or is willing to, while its previous one is valid.
 fn check_grantors(trace: &Trace) -> Option<Violation> {
-    let mut grantors: BTreeMap<HostId, Grantor> = BTreeMap::new();
-    for event in &trace.events {
-        match event.kind {
+    let mut grantors = BTreeMap::new();
+    trace
+        .events
+        .iter()
+        .find_map(|event| apply_to_grantor(&mut grantors, event))
+}
+
+/// Applies `event` to the grantor on its host, and returns the violation that it reveals, if any.
+fn apply_to_grantor(grantors: &mut BTreeMap<HostId, Grantor>, event: &Event) -> Option<Violation> {
+    match event.kind {
+        EventKind::Lease {
+            to,
+            term,
+            requested,
+            local_time,
+            until,
+        } => {
+            let grantor = grantors.entry(event.host).or_default();
+
             // With a lease to no node, a starting process reports when it would first grant one.
-            EventKind::Lease {
-                to: HostId::WORLD,
-                local_time,
-                until,
-                ..
-            } => {
+            let is_startup_report = to == HostId::WORLD;
+            if is_startup_report {
                 let first_grant = until.max(local_time);
-                let grantor = grantors.entry(event.host).or_default();
-                if let Some(violation) = grantor.check_restart(event, first_grant) {
-                    return Some(violation);
-                }
+                return grantor.check_restart(event, first_grant);
             }
-            EventKind::Lease {
-                to,
+
+            let grant = Grant {
+                holder: to,
                 term,
                 requested,
-                local_time,
-                until,
-            } => {
-                let grantor = grantors.entry(event.host).or_default();
-                let grant = Grant {
-                    holder: to,
-                    term,
-                    requested,
-                    start: local_time,
-                    expiry: until,
-                };
-
-                if let Some(violation) = grantor.record_grant(event, grant) {
-                    return Some(violation);
-                }
-            }
-            // A grant becomes binding once the grantor sends a reply to the holder.
-            EventKind::Send { to, class, .. } if class.can_be_reply() => {
-                if let Some(grantor) = grantors.get_mut(&event.host) {
-                    grantor.record_reply(to);
-                }
-            }
-            EventKind::Start => grantors.entry(event.host).or_default().restart(),
-            _ => {}
+                start: local_time,
+                expiry: until,
+            };
+            grantor.record_grant(event, grant)
         }
+        // A grant becomes binding once the grantor sends a reply to the holder.
+        EventKind::Send { to, class, .. } if class.can_be_reply() => {
+            if let Some(grantor) = grantors.get_mut(&event.host) {
+                grantor.record_reply(to);
+            }
+            None
+        }
+        EventKind::Start => {
+            grantors.entry(event.host).or_default().restart();
+            None
+        }
+        _ => None,
     }
-    None
 }
 
 /// A lease, with times on the grantor's clock.

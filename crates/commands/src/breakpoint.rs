@@ -99,22 +99,23 @@ impl BreakpointArgs {
         let args = self.clone();
         let style = terminal.style;
 
-        // Returns the time of the next stop, if there is one.
-        let inspect = move |nodes: &[Host]| {
-            let is_selected = |host: &&Host| node.is_none_or(|node| node == host.id());
-            let nodes: Vec<&Host> = nodes.iter().filter(is_selected).collect();
+        let inspect = move |all_nodes: &[Host]| {
+            let nodes = select_nodes(all_nodes, node);
             let mut report = shared_report.borrow_mut();
 
-            // A report exists only at the second stop.
+            // The second stop, which is the last: the first one has left its report.
             if let Some(Ok(text)) = &mut *report {
-                *text += &format_new_output(nodes[0], style);
+                let signalled_node = nodes[0];
+                *text += &format_new_output(signalled_node, style);
                 return None;
             }
 
             let inspection = args.inspect(at, &nodes);
-            let awaits_response = inspection.is_ok() && args.signal.is_some();
+            let has_sent_signal = inspection.is_ok() && args.signal.is_some();
             *report = Some(inspection);
-            awaits_response.then_some(at + SIGNAL_RESPONSE_TIME)
+
+            let second_stop = at + SIGNAL_RESPONSE_TIME;
+            has_sent_signal.then_some(second_stop)
         };
 
         Breakpoint {
@@ -180,6 +181,14 @@ impl BreakpointArgs {
             .ok_or_else(not_found)?;
         Ok((programs, process))
     }
+}
+
+/// Returns the node `selected`, or all nodes if it is `None`.
+fn select_nodes(nodes: &[Host], selected: Option<HostId>) -> Vec<&Host> {
+    nodes
+        .iter()
+        .filter(|host| selected.is_none_or(|id| id == host.id()))
+        .collect()
 }
 
 fn describe_processes(host: &Host) -> String {

@@ -412,7 +412,7 @@ impl SweepState<'_> {
         let system = self.results.summary.system.clone();
         let scenario = self.results.summary.scenario.clone();
 
-        // `results.add` calls `save_recording` at most once, which returns a replay command if it wrote a file.
+        // The callback of `results.add` cannot return an error, so it is reported afterwards.
         let mut write_error = None;
         let save_recording = || {
             if self.has_recording_failed {
@@ -420,10 +420,8 @@ impl SweepState<'_> {
             }
 
             let text = recording?;
-            let name = recording_file::file_name_from_parts(&scenario, &system, seed, "", &text);
-            let path = recording_files::default_path(&name);
-            match write_atomic(&path, text) {
-                Ok(()) => Some(recording_files::format_replay_command(&path, &system)),
+            match write_recording(&scenario, &system, seed, text) {
+                Ok(replay_command) => Some(replay_command),
                 Err(error) => {
                     write_error = Some(error);
                     None
@@ -449,6 +447,14 @@ impl SweepState<'_> {
             None => Ok(SweepControl::Continue),
         }
     }
+}
+
+/// Writes the recording `text` to the default directory, and returns the command that replays it.
+fn write_recording(scenario: &str, system: &str, seed: u64, text: String) -> std::io::Result<String> {
+    let name = recording_file::file_name_from_parts(scenario, system, seed, "", &text);
+    let path = recording_files::default_path(&name);
+    write_atomic(&path, text)?;
+    Ok(recording_files::format_replay_command(&path, system))
 }
 
 /// Describes a change of the system's programs since `log` was written, if there is one.

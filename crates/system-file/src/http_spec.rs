@@ -82,15 +82,19 @@ impl BodyCondition {
                 .expect("the condition should have been validated")
         };
 
-        // Without `field`, the conditions apply to the whole body.
+        // Without `field`, the pointer is empty, which selects the whole body.
         let pointer = expand(self.field.as_deref().unwrap_or_default());
         let json = serde_json::from_str::<Json>(response.body()).ok();
         let value = json.as_ref().and_then(|json| json.pointer(&pointer));
-        let text = match (&self.field, value) {
-            (None, _) => response.body().clone(),
-            (Some(_), None | Some(Json::Null)) => return false,
-            (Some(_), Some(Json::String(text))) => text.clone(),
-            (Some(_), Some(value)) => value.to_string(),
+
+        let is_field_missing = self.field.is_some() && value.is_none_or(Json::is_null);
+        if is_field_missing {
+            return false;
+        }
+
+        let text = match value {
+            Some(value) if self.field.is_some() => unquoted_text(value),
+            _ => response.body().clone(),
         };
 
         let has_status = self.status.is_none_or(|status| status == response.status());
@@ -101,6 +105,14 @@ impl BodyCondition {
         };
         let has_text = self.contains.as_ref().is_none_or(|part| text.contains(&expand(part)));
         has_status && has_value && has_text
+    }
+}
+
+/// Returns the content of a string, or any other value as JSON.
+fn unquoted_text(value: &Json) -> String {
+    match value {
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
     }
 }
 

@@ -165,23 +165,23 @@ impl Proposer {
         let node_count = self.peers.len() + 1;
         let majority = node_count / 2 + 1;
         let agrees = |response: &T| promised_ballot(response) == ballot;
+        let has_majority = |responses: &[T]| responses.iter().filter(|response| agrees(response)).count() >= majority;
 
         let mut responses = vec![own_response];
         let mut pending: FuturesUnordered<F> = self.peers.iter().cloned().map(send).collect();
-        let gather = async {
-            while responses.iter().filter(|response| agrees(response)).count() < majority {
+        let gather_responses = async {
+            while !has_majority(&responses) {
                 match pending.next().await {
                     Some(Ok(response)) => responses.push(response.into_inner()),
                     // An unreachable peer counts as disagreeing.
                     Some(Err(_)) => {}
-                    None => return false,
+                    None => break,
                 }
             }
-            true
         };
-        let has_majority = tokio::time::timeout(QUORUM_TIMEOUT, gather).await.unwrap_or(false);
+        let has_timed_out = tokio::time::timeout(QUORUM_TIMEOUT, gather_responses).await.is_err();
 
-        if !has_majority {
+        if has_timed_out || !has_majority(&responses) {
             let highest = responses.iter().map(promised_ballot).max();
             return Err(highest.unwrap_or(ballot));
         }

@@ -456,7 +456,7 @@ fn fork_conflict(layout: &ZoneLayout, replaced: u32, successors: [u32; 2]) -> Co
     }
 }
 
-/// Computes the zone of each chain. It is forward if one operation of the chain completes before another is invoked.
+/// Computes the zone of each chain, and checks that every cluster that took effect belongs to a chain.
 fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
     let mut effective_clusters = 0;
     let mut clusters_in_chains = 0;
@@ -474,17 +474,7 @@ fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(),
 
         let (extent, length) = walk_chain(operations, layout, head)?;
         clusters_in_chains += length;
-
-        let zone = Zone {
-            low: extent.earliest_end.min(extent.latest_start),
-            high: extent.earliest_end.max(extent.latest_start),
-            head,
-        };
-        if extent.earliest_end < extent.latest_start {
-            layout.forward.push(zone);
-        } else {
-            layout.backward.push(zone);
-        }
+        add_zone(layout, head, extent);
     }
 
     // A cluster that no chain reaches is part of a cycle.
@@ -492,6 +482,21 @@ fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(),
         return Err(cycle_conflict(layout));
     }
     Ok(())
+}
+
+/// Adds the zone of the chain that starts at `head`. It is forward if one operation of the chain completes before
+/// another is invoked.
+fn add_zone(layout: &mut ZoneLayout, head: u32, extent: Extent) {
+    let zone = Zone {
+        low: extent.earliest_end.min(extent.latest_start),
+        high: extent.earliest_end.max(extent.latest_start),
+        head,
+    };
+    if extent.earliest_end < extent.latest_start {
+        layout.forward.push(zone);
+    } else {
+        layout.backward.push(zone);
+    }
 }
 
 /// Walks a chain in value order (a write, its reads, the next cas, its reads, and so on), and returns its extent and

@@ -86,11 +86,9 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     };
 
     loop {
-        let requested = host.sim_state().with_active_faults(|active| active.members());
-        let replaced = update_replaced_nodes(&host, &shared);
-
-        let are_members_confirmed = confirmed == Some(requested);
-        let has_replaced_member = !replaced.intersection(requested.nodes()).is_empty();
+        let change = requested_change(&host, &shared);
+        let are_members_confirmed = confirmed == Some(change.members);
+        let has_replaced_member = !change.replaced.intersection(change.members.nodes()).is_empty();
         if are_members_confirmed && !has_replaced_member {
             // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
             // admin client, and would then diverge.
@@ -98,10 +96,6 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             continue;
         }
 
-        let change = MembershipChange {
-            members: requested,
-            replaced,
-        };
         let request = ReconfigureRequest {
             client: &host,
             node: targets.current(),
@@ -112,22 +106,22 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             // The system does not support the change. A node with a new disk then has to recover by itself.
             shared.replaced_nodes.set(HostSet::EMPTY);
             if are_members_confirmed {
+                // Only a replacement was requested, so no membership fault has been ignored.
                 continue;
             }
-            report_unsupported(&host, requested);
+            report_unsupported(&host, change.members);
             return;
         };
 
         // The request may take effect even if it is never confirmed, so the members are unknown until it succeeds.
         confirmed = None;
-        let removed = all_nodes.difference(requested.nodes());
-        shared.absent_nodes.update(|absent| absent.union(removed));
-        begin_absences(&shared, removed.union(replaced), host.scenario_time());
+        let removed = all_nodes.difference(change.members.nodes());
+        record_started_change(&shared, removed, change.replaced, host.scenario_time());
 
         match response.await {
             ReconfigureResult::Done => {
-                confirmed = Some(requested);
-                record_completed_change(&shared, requested, removed, host.scenario_time());
+                confirmed = Some(change.members);
+                record_completed_change(&shared, change.members, removed, host.scenario_time());
                 continue;
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
@@ -137,12 +131,26 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     }
 }
 
+/// Returns the members that the active faults request, and the nodes that must be added again.
+fn requested_change(host: &Host, shared: &SharedClientState) -> MembershipChange {
+    MembershipChange {
+        members: host.sim_state().with_active_faults(|active| active.members()),
+        replaced: update_replaced_nodes(host, shared),
+    }
+}
+
 /// Adds the newly wiped nodes to those that must be added to the cluster again, and returns all of them.
 fn update_replaced_nodes(host: &Host, shared: &SharedClientState) -> HostSet {
     let wiped = host.sim_state().take_wiped_nodes();
     let replaced = shared.replaced_nodes.get().union(wiped);
     shared.replaced_nodes.set(replaced);
     replaced
+}
+
+/// Records that a request to remove or replace nodes is in flight.
+fn record_started_change(shared: &SharedClientState, removed: HostSet, replaced: HostSet, now: ScenarioTime) {
+    shared.absent_nodes.update(|absent| absent.union(removed));
+    begin_absences(shared, removed.union(replaced), now);
 }
 
 /// Records that the cluster has confirmed `members`, and that the nodes in `removed` are not among them.

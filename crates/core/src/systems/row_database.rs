@@ -270,7 +270,8 @@ impl Journal {
         self.synced = self.end;
 
         // The header and any later record state how far the journal was durable. It must not end before that offset.
-        if self.end < self.header.synced || self.has_record_of_later_sync(&tail.bytes) {
+        let has_lost_synced_data = self.end < self.header.synced || self.has_record_of_later_sync(&tail.bytes);
+        if has_lost_synced_data {
             return Err(DatabaseOpenError::Corrupt {
                 part: format!("the record at byte {}", self.end),
             });
@@ -311,13 +312,17 @@ impl Journal {
                 apply_changes(&mut self.rows, changes);
                 replayed_length += length;
                 read_attempts = 1;
-            } else if read_attempts == MAX_READ_ATTEMPTS || is_blank(rest) {
-                break;
-            } else {
-                // A faulty disk may have returned wrong data only this time.
-                bytes = read_to_end(&*self.device, self.end)?;
-                read_attempts += 1;
+                continue;
             }
+
+            let is_end_of_journal = read_attempts == MAX_READ_ATTEMPTS || is_blank(rest);
+            if is_end_of_journal {
+                break;
+            }
+
+            // A faulty disk may have returned wrong data only this time.
+            bytes = read_to_end(&*self.device, self.end)?;
+            read_attempts += 1;
         }
 
         self.end += replayed_length as u64;
@@ -333,12 +338,12 @@ impl Journal {
         // Check a candidate record's sync offset before its checksum. The checksum can be expensive, because its cost
         // depends on the record's unverified length field.
         let claims_later_sync = |at: &usize| {
-            let synced = tail
-                .get(at + FRAME_HEADER_SIZE..)
-                .and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
-            synced.is_some_and(|(synced, _)| synced > self.end && synced <= self.end + *at as u64)
+            // A record cannot have been written when the journal was durable beyond the record's own offset.
+            let record_offset = self.end + *at as u64;
+            peek_synced_offset(&tail[*at..]).is_some_and(|synced| self.end < synced && synced <= record_offset)
         };
 
+        // The length of the damaged record at the start is unreliable, so the next one may begin at any byte.
         (1..filled_length(tail))
             .filter(claims_later_sync)
             .any(|at| decode_frame::<JournalRecord>(self.header.generation, &tail[at..]).is_some())
@@ -386,17 +391,23 @@ impl Journal {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let compacted_length = self.header.synced - self.header.start;
-        let max_length = MAX_SPACE_AMPLIFICATION * compacted_length + u64::from(self.options.slack_bytes);
-        if self.end - self.header.start > max_length {
+        if self.needs_compaction() {
             match self.compact() {
+                // Without room for a new journal, the current one can still be synced.
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+                // A successful compaction has made all rows durable.
                 result => return result,
             }
         }
 
         self.sync_device()?;
         self.write_commit_record()
+    }
+
+    fn needs_compaction(&self) -> bool {
+        let compacted_length = self.header.synced - self.header.start;
+        let max_length = MAX_SPACE_AMPLIFICATION * compacted_length + u64::from(self.options.slack_bytes);
+        self.end - self.header.start > max_length
     }
 
     /// Makes it durable that all earlier records have been synced.
@@ -436,6 +447,11 @@ impl Journal {
             start,
             synced: start + length,
         };
+        self.switch_to(header)
+    }
+
+    /// Makes the journal that `header` points to the current one.
+    fn switch_to(&mut self, header: JournalHeader) -> io::Result<()> {
         // If this write fails, either header may be the current one.
         self.is_poisoned = true;
         write_header(&*self.device, &header)?;
@@ -578,6 +594,13 @@ fn encode_frame(generation: u64, content: &impl Serialize) -> io::Result<Vec<u8>
     bytes[..4].copy_from_slice(&length.to_le_bytes());
     bytes[4..FRAME_HEADER_SIZE].copy_from_slice(&checksum.to_le_bytes());
     Ok(bytes)
+}
+
+/// Reads the `synced` field of the record at the start of `bytes`, without verifying the checksum.
+fn peek_synced_offset(bytes: &[u8]) -> Option<u64> {
+    let content = bytes.get(FRAME_HEADER_SIZE..)?;
+    let (synced, _) = postcard::take_from_bytes::<u64>(content).ok()?;
+    Some(synced)
 }
 
 /// Decodes the frame at the start of `bytes`. Returns its content and total length, or `None` if it is incomplete.

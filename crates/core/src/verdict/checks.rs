@@ -4,7 +4,7 @@ use super::exit_causes::ExitCauses;
 use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
 use super::inconclusive::fault_status::{FaultResult, skipped_faults, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, RunOutcome};
+use super::outcome::{CompletedRun, RunCounters, RunOutcome};
 use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::{process_failures, promised_properties, warm_up_trial};
@@ -377,20 +377,9 @@ impl CheckInput<'_> {
         let history = self.history;
         let violations = results.violations;
 
-        let mut counters = metrics::count_events(trace, &spec.schedule);
-        // A node that stops by itself also records a crash.
-        counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
-
+        let counters = self.count_events(coverage[&CoveragePoint::NodeStopped]);
         let early_end = self.clients.has_ended_early.then_some(self.output.ended);
         let scripted = self.scripted_history();
-        let count = |predicate: fn(&OperationStatus) -> bool| {
-            scripted
-                .operations
-                .iter()
-                .filter(|operation| predicate(&operation.status))
-                .count() as u64
-        };
-        let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
         let overlaps = check::leader_tenures::overlaps(trace);
 
         let mut outcome = RunOutcome {
@@ -408,10 +397,7 @@ impl CheckInput<'_> {
             model: self.model_property(),
             overloaded: false,
             ended_early: self.clients.has_ended_early,
-            exits: self
-                .explained_exits()
-                .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.time), exit.reason))
-                .collect(),
+            exits: self.explained_exits().map(describe_exit).collect(),
             refused_calls: self.output.limits.refused_names(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
             unmet_requirements: Vec::new(),
@@ -419,10 +405,10 @@ impl CheckInput<'_> {
             digest: run_digest(trace, history),
             schedule_digest: schedule_digest(self.plan.faults()),
             script_digest: digest::compute(&load.script),
-            acked: count(|status| matches!(status, OperationStatus::Ok { .. })),
-            failed: count(|status| matches!(status, OperationStatus::Fail)),
-            unknown: count(|status| matches!(status, OperationStatus::Info)),
-            lost_acked_writes: violations.iter().filter(is_lost_write).count() as u64,
+            acked: count_operations(&scripted, |status| matches!(status, OperationStatus::Ok { .. })),
+            failed: count_operations(&scripted, |status| matches!(status, OperationStatus::Fail)),
+            unknown: count_operations(&scripted, |status| matches!(status, OperationStatus::Info)),
+            lost_acked_writes: count_lost_writes(&violations),
             conflicting_acks: check::split_brain::count_conflicting_acks(&violations),
             violations,
             leader_changes: check::leader_tenures::count_leader_changes(trace),
@@ -450,6 +436,14 @@ impl CheckInput<'_> {
         outcome
     }
 
+    /// Counts the events of the trace. `own_stops` is the number of times that a node stopped by itself.
+    fn count_events(&self, own_stops: u64) -> RunCounters {
+        let mut counters = metrics::count_events(&self.output.trace, &self.plan.spec.schedule);
+        // A node that stops by itself also records a crash.
+        counters.crashes = counters.crashes.saturating_sub(own_stops);
+        counters
+    }
+
     /// Returns the exits that were intended or that a fault explains.
     fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
         self.output
@@ -464,6 +458,25 @@ impl CheckInput<'_> {
         scripted.operations.retain(|operation| !self.plan.is_probe(operation));
         scripted
     }
+}
+
+fn count_operations(history: &History, has_status: fn(&OperationStatus) -> bool) -> u64 {
+    history
+        .operations
+        .iter()
+        .filter(|operation| has_status(&operation.status))
+        .count() as u64
+}
+
+fn count_lost_writes(violations: &[Violation]) -> u64 {
+    violations
+        .iter()
+        .filter(|violation| violation.check == CheckName::LostWrite)
+        .count() as u64
+}
+
+fn describe_exit(exit: &NodeExit) -> String {
+    format!("{} at {}: {}", exit.host, check::format_seconds(exit.time), exit.reason)
 }
 
 /// Returns the violations visible in the history. Split-brain comes first, because it explains the others.

@@ -158,7 +158,8 @@ pub(crate) fn find_final_clients(
     Ok(last.find_majority()?.map(|majority| majority.clients))
 }
 
-/// Returns the connectivity of each interval between fault changes, starting at the first fault.
+/// Returns the connectivity of each interval, starting at the first fault. An interval ends when the active faults
+/// change, or when the last slow write of a node completes.
 fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration) -> Vec<Connectivity> {
     let Ok(mut active) = spec.initial_fault_state() else {
         return Vec::new();
@@ -173,9 +174,8 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration)
     let mut transitions = timeline.transitions.iter().peekable();
     let mut intervals = Vec::new();
 
-    let mut next_change = transitions.peek().map(|transition| transition.time);
-    while let Some(now) = next_change {
-        // Apply all changes of this instant.
+    let mut next_interval_start = transitions.peek().map(|transition| transition.time);
+    while let Some(now) = next_interval_start {
         while let Some(transition) = transitions.next_if(|transition| transition.time == now) {
             active.apply(transition, role_holders(&spans, transition.fault as usize));
         }
@@ -184,19 +184,21 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration)
 
         // Leaders and losses of data count if they occur at any time before the faults change again.
         let next_transition = transitions.peek().map(|transition| transition.time);
-        let until = next_transition.unwrap_or(ScenarioTime::NEVER);
-        let leaders = leaders_during(&tenures, now, until);
+        let faults_change_at = next_transition.unwrap_or(ScenarioTime::NEVER);
+        let leaders = leaders_during(&tenures, now, faults_change_at);
+        let lost = lost_before(&data_losses, faults_change_at);
+
         let health = Health {
             active: &active,
             writes: &slow_writes,
-            lost: lost_before(&data_losses, until),
+            lost,
             now,
             slack,
         };
         intervals.push(Connectivity::new(&health, &voters.possible, leaders));
 
-        // An interval also ends when the last slow write of a node completes.
-        next_change = [next_transition, slow_writes.next_end(now)].into_iter().flatten().min();
+        let next_write_end = slow_writes.next_end(now);
+        next_interval_start = [next_transition, next_write_end].into_iter().flatten().min();
     }
     intervals
 }

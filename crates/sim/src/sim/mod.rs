@@ -78,51 +78,58 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     workload: &Rc<W>,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<(SimOutput, W::Output), SimulationError> {
-    // Without `tokio_unstable`, only interposition can seed tokio. The harness enables it earlier, before it creates
-    // the service.
-    let needs_interposition = cfg!(not(tokio_unstable)) && !interpose::is_simulated();
-    let _interposition = if needs_interposition {
-        interpose::start_interposition(spec.seed)
-    } else {
-        None
-    };
-    if needs_interposition && !interpose::is_simulated() {
-        return Err(SimulationError::NotDeterministic);
-    }
+    let _interposition = ensure_tokio_is_seeded(spec.seed)?;
 
     // `None` selects the executor that gives each host its own runtime.
     let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let sim_state = Arc::new(create_state(spec, &**workload, simulator)?);
+    // Dropping this guard drops the values of `Host::run_local`, so that the next run cannot see them.
     let _run_locals = RunLocals;
     let hosts: Vec<Host> = (0..spec.topology.host_count() as u16)
         .map(|id| Host::new(HostId(id), sim_state.clone()))
         .collect();
 
-    let progress = StepCounter::current();
-    let check_continue = || {
+    let step_counter = StepCounter::current();
+    let before_step = || {
         check_not_aborted(&sim_state)?;
         if !should_continue() {
             return Err(SimulationError::Stopped);
         }
         check_event_limit(&sim_state, spec)?;
 
-        progress.start_step();
+        step_counter.start_step();
         Ok(())
     };
 
     let controller = RunController::new(spec, sim_state.clone(), hosts.clone(), workload.clone());
     let result = interpose::with_coarse_clock(|| match simulator {
-        Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, workload, controller, &check_continue),
-        Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &check_continue),
-        None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
+        Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, workload, controller, &before_step),
+        Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &before_step),
+        None => per_host_runtime::run(spec, &hosts, workload, controller, &before_step),
     });
 
     // The reason for an abort takes precedence over the executor's result.
     let output = check_not_aborted(&sim_state)
         .and(result)
         .map(|controller| finish(controller, workload, simulator));
-    progress.end();
+    step_counter.end();
     output
+}
+
+/// Starts interposition if nothing else seeds tokio. The returned guard must be kept until the run ends.
+fn ensure_tokio_is_seeded(seed: u64) -> Result<Option<interpose::InterposeGuard>, SimulationError> {
+    // Without `tokio_unstable`, only interposition can seed tokio. The harness enables it earlier, before it creates
+    // the service.
+    let is_seeded = cfg!(tokio_unstable) || interpose::is_simulated();
+    if is_seeded {
+        return Ok(None);
+    }
+
+    let guard = interpose::start_interposition(seed);
+    if !interpose::is_simulated() {
+        return Err(SimulationError::NotDeterministic);
+    }
+    Ok(guard)
 }
 
 fn create_state(
