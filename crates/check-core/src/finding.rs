@@ -4,7 +4,7 @@
 //! tests, so the types share a trait instead of an enum.
 
 use schism_trace::kv::Op;
-use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
@@ -109,7 +109,7 @@ impl From<AnyFinding> for FindingText {
     }
 }
 
-/// A [`ScenarioTime`] or a [`Duration`] that is displayed in seconds, for example as `1.250 s`.
+/// A [`ScenarioTime`] or a [`Duration`] that is displayed in seconds, rounded down to milliseconds: `1.250 s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seconds<T = ScenarioTime>(pub T);
 
@@ -121,7 +121,7 @@ impl fmt::Display for Seconds<ScenarioTime> {
 
 impl fmt::Display for Seconds<Duration> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.3} s", self.0.decimal_secs())
+        write!(f, "{}.{:03} s", self.0.as_secs(), self.0.subsec_millis())
     }
 }
 
@@ -179,5 +179,10 @@ mod tests {
             serde_json::to_string(&Certificate::default()).unwrap(),
             r#"{"explanation":""}"#
         );
+    }
+
+    #[test]
+    fn seconds_are_rounded_down() {
+        assert_eq!(Seconds(Duration::from_micros(1_249_900)).to_string(), "1.249 s");
     }
 }

@@ -4,6 +4,7 @@ use super::exit_status::{CliError, CommandStatus};
 use super::terminal::Terminal;
 use crate::report::log_text::format_entry;
 use clap::Args;
+use schism_core::check::format_seconds;
 use schism_core::clients::Breakpoint;
 use schism_core::host::Host;
 use schism_core::host::inspection::{HostPrograms, ProcessInfo};
@@ -12,7 +13,7 @@ use schism_core::run::{RunHooks, RunOptions, System, execute_with_hooks};
 use schism_core::scenario::RunSpec;
 use schism_core::trace::HostId;
 use schism_core::trace::time::ScenarioTime;
-use schism_viewer::terminal_style::{TerminalStyle, format_time, pluralize};
+use schism_viewer::terminal_style::{TerminalStyle, pluralize};
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -77,7 +78,7 @@ impl BreakpointArgs {
 
         // Without a report, the run ended before the breakpoint.
         let Some(text) = report.take() else {
-            let end = format_time(run?.outcome.end());
+            let end = format_seconds(run?.outcome.end());
             return Err(CliError::Usage(format!(
                 "the run ends at {end}; give --at an earlier time"
             )));
@@ -126,7 +127,7 @@ impl BreakpointArgs {
 
     /// Acts on the stopped `nodes`, and returns the text to print.
     fn inspect(&self, at: ScenarioTime, nodes: &[&Host]) -> Result<String, CliError> {
-        let mut text = format!("stopped at {}\n", format_time(at));
+        let mut text = format!("stopped at {}\n", format_seconds(at));
         for host in nodes {
             text += &format!("  {} {}\n", host.name(), describe_processes(host));
 

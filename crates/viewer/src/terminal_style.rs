@@ -1,9 +1,7 @@
 //! Text styling: colour, character set and line width. The caller is responsible for detecting terminal capabilities.
 
 use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
-use std::time::Duration;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
 /// The output width, in columns.
@@ -162,16 +160,6 @@ pub fn pluralize(number: u64, noun: &str) -> String {
         _ => "s",
     };
     format!("{number} {noun}{suffix}")
-}
-
-/// Formats a span as seconds, rounded down to milliseconds: `4.210 s`.
-pub fn format_seconds(span: Duration) -> String {
-    format!("{}.{:03} s", span.as_secs(), span.subsec_millis())
-}
-
-/// Formats an instant as the [seconds](format_seconds) since the start of the scenario.
-pub fn format_time(time: ScenarioTime) -> String {
-    format_seconds(time.since_start())
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The text form of an [`Explanation`].
 
 use super::report_trait::TextBuilder;
+use schism_core::check::format_seconds;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::explanation::{Explanation, Step};
-use schism_viewer::terminal_style::{Highlight, format_time};
+use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, format_rows};
 
 /// Appends the violation, its rule, the steps that led to it, and the logs.
@@ -37,14 +38,18 @@ pub(super) fn write_explanation(explanation: &Explanation, text: &mut TextBuilde
 }
 
 fn write_steps(steps: &[Step], text: &mut TextBuilder) {
-    let time_width = steps.iter().map(|step| format_time(step.time).len()).max().unwrap_or(0);
+    let time_width = steps
+        .iter()
+        .map(|step| format_seconds(step.time).len())
+        .max()
+        .unwrap_or(0);
     let actor_width = steps.iter().map(|step| step.actor.len()).max().unwrap_or(0);
 
     for step in steps {
         let mark = if step.is_evidence { '>' } else { ' ' };
         let prefix = format!(
             "{mark} {:>time_width$} {:actor_width$} ",
-            format_time(step.time),
+            format_seconds(step.time),
             step.actor
         );
         let highlight = step.is_evidence.then_some(Highlight::Bad);

@@ -1,8 +1,9 @@
 //! The log of a run as text, with one line per entry so that it can be searched.
 
+use schism_core::check::format_seconds;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::event_log::{LogEntry, LogKind};
-use schism_viewer::terminal_style::{Highlight, TerminalStyle, format_time};
+use schism_viewer::terminal_style::{Highlight, TerminalStyle};
 
 /// Formats an entry. The attempts that a violation cites are marked with `>`.
 pub(crate) fn format_entry(entry: &LogEntry, style: TerminalStyle) -> String {
@@ -17,7 +18,7 @@ pub(crate) fn format_entry(entry: &LogEntry, style: TerminalStyle) -> String {
     let mut lines = String::new();
     for text in entry.text.split('\n') {
         let text = escape_control_chars(&text.replace('\t', "    ")).into_owned();
-        let line = format!("{:>9} {:<9} {mark} {text}", format_time(entry.time), entry.source);
+        let line = format!("{:>9} {:<9} {mark} {text}", format_seconds(entry.time), entry.source);
         match highlight {
             Some(highlight) => lines += &style.paint(highlight, &line),
             None => lines += &line,

@@ -3,7 +3,7 @@
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::failure_explanation::write_explanation;
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
-use schism_core::check::{CheckName, Seconds};
+use schism_core::check::{CheckName, Seconds, format_seconds};
 use schism_core::executor::process_table::NodeExit;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::availability::{
@@ -13,7 +13,7 @@ use schism_core::report::explanation::Explanation;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_core::trace::EventKind;
-use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
+use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
 use std::time::Duration;

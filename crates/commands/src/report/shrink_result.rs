@@ -2,6 +2,7 @@
 
 use super::report_trait::{Report, TextBuilder};
 use crate::recording_files::format_replay_command;
+use schism_core::check::format_seconds;
 use schism_core::fault::format;
 use schism_core::history::History;
 use schism_core::kv::Op;
@@ -9,7 +10,7 @@ use schism_core::run::System;
 use schism_core::scenario::shrink::Failure;
 use schism_core::scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
 use schism_core::shrink::{FaultNecessity, ShrinkResult};
-use schism_viewer::terminal_style::{Highlight, format_time, pluralize};
+use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::mem::discriminant;
@@ -219,7 +220,7 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
         op => op.to_string(),
     });
 
-    let at = format_time(op.at());
+    let at = format_seconds(op.at());
     format!("#{} of client {} ({site}): {description}, at {at}", op.id, op.client)
 }
 

@@ -4,10 +4,11 @@ use super::comparison_rows::{MIN_DURATION_S, describe_two_writers, render_table}
 use super::report_trait::{Report, TextBuilder, simulator_suffix, split_certificate};
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
+use schism_core::check::format_seconds;
 use schism_core::compare::resolved_role_targets;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
 use schism_core::run::{CompletedRun, OperationDifference, RunOutcome, SystemComparison};
-use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_time, wrap_text};
+use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -199,8 +200,8 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
 
     let mut lines = Vec::new();
     for (index, fault) in schedule.iter().enumerate() {
-        let from = format_time(fault.start());
-        let until = fault.end().map_or("the end".into(), format_time);
+        let from = format_seconds(fault.start());
+        let until = fault.end().map_or("the end".into(), format_seconds);
         let title = fault.kind.descriptor().title;
         let mut line = format!("fault {index}: {title} from {from} to {until}");
 

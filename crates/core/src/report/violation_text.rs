@@ -1,9 +1,10 @@
 //! Descriptions of violations and differences between systems, shared by the text and HTML reports.
 
+use crate::check::format_seconds;
 use crate::compare::{CompletionStatus, ObservedResult};
 use crate::kv;
 use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome, Verdict};
-use schism_viewer::terminal_style::{format_time, pluralize};
+use schism_viewer::terminal_style::pluralize;
 
 /// The number of certificates per check that reports show by default.
 pub const MAX_CERTIFICATES_SHOWN: usize = 3;
@@ -100,7 +101,7 @@ pub fn describe_system_difference(difference: &OperationDifference) -> String {
 
     let OperationDifference { operation, client, .. } = difference;
     let request = if same { format!(", {}", ops[0]) } else { String::new() };
-    let at = format_time(difference.planned);
+    let at = format_seconds(difference.planned);
     format!(
         "#{operation} of client {client}{request} at {at}: {}",
         results.join(", ")

@@ -1,9 +1,9 @@
 //! The logs and the Raft state of several nodes, side by side.
 
 use super::ViolationContext;
+use crate::check::format_seconds;
 use crate::check::raft::{NodeSummary, StoredEntry, summarize_nodes};
 use crate::trace::{EventKind, HostId, Role};
-use schism_viewer::terminal_style::format_time;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ impl LogTable {
         Some(LogTable {
             caption: format!(
                 "logs{shown} just before the violation at {} (T is the term)",
-                format_time(context.at)
+                format_seconds(context.at)
             ),
             rows: [columns.state_rows(), columns.entry_rows()].concat(),
         })

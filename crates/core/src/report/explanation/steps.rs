@@ -4,6 +4,7 @@
 //! elections, each of which contributes its latest steps. A minimized run usually fits completely.
 
 use super::ViolationContext;
+use crate::check::format_seconds;
 use crate::history::columnar::MAX_TIME;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Key, RequestId};
@@ -11,7 +12,7 @@ use crate::metrics::fault_spans::fault_spans;
 use crate::trace::time::ScenarioTime;
 use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
 use schism_viewer::event_format::describe_event_with;
-use schism_viewer::terminal_style::{format_seconds, format_time, pluralize};
+use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -141,7 +142,7 @@ impl ViolationContext<'_> {
                 text += &format!(" ({node})");
             }
             if span.until < ScenarioTime::NEVER {
-                text += &format!(", until {}", format_time(span.until));
+                text += &format!(", until {}", format_seconds(span.until));
             }
 
             steps.push(Step {
@@ -385,7 +386,7 @@ impl ViolationContext<'_> {
         let mut text = format!(
             "{}, sent at {}: {}",
             self.name_operation(operation),
-            format_time(operation.start),
+            format_seconds(operation.start),
             self.describe_result(operation)
         );
         if operation.attempts > 1 {
@@ -483,7 +484,7 @@ fn describe_sending(events: &[Event], message: MessageId) -> String {
     });
     format!(
         " (sent {}{})",
-        format_time(events[position].time),
+        format_seconds(events[position].time),
         term.unwrap_or_default()
     )
 }
