@@ -111,9 +111,9 @@ pub(super) fn grade(
     should_continue: &dyn Fn() -> bool,
 ) -> Result<String, EngineError> {
     let (lesson_file, seed) = request.load()?;
-    let answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
+    let normalized_answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
     let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, should_continue)?;
-    let review = LessonReview::new(&lesson_file, &comparison, Some(&answer));
+    let review = LessonReview::new(&lesson_file, &comparison, Some(&normalized_answer));
 
     let seed_option = match &request.student {
         Some(id) => format!("--student {id}"),
@@ -123,11 +123,11 @@ pub(super) fn grade(
         "{} lesson {} {seed_option} --answer {}",
         command_name(),
         lesson_file.name,
-        answer.join(",")
+        normalized_answer.join(",")
     );
 
-    let file = request.student.as_ref().map(|id| {
-        let submission = Submission::new(&lesson_file, id, seed, answer, review.digest);
+    let submission_file = request.student.as_ref().map(|id| {
+        let submission = Submission::new(&lesson_file, id, seed, normalized_answer, review.digest);
         json!({"name": submission.file_name(), "text": submission.to_json()})
     });
 
@@ -136,7 +136,7 @@ pub(super) fn grade(
         more: LessonRunsView::new(&lesson_file, &comparison),
     };
     let replays = render_replays(&lesson_file, seed, LessonStage::Answered)?;
-    let extra_fields = json!({"command": command, "file": file, "replays": replays});
+    let extra_fields = json!({"command": command, "file": submission_file, "replays": replays});
     Ok(build_response("answered", seed, view, extra_fields))
 }
 

@@ -3,7 +3,7 @@
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::failure_explanation::write_explanation;
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
-use schism_core::check::{CheckName, Seconds, format_seconds};
+use schism_core::check::{CheckName, format_seconds};
 use schism_core::executor::process_table::NodeExit;
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::availability::{
@@ -201,7 +201,12 @@ fn write_coverage(outcome: &RunOutcome, text: &mut TextBuilder) {
 
 /// Describes an exit without the output of the program.
 fn summarize_exit(exit: &NodeExit) -> String {
-    format!("{} at {}: {}", exit.host, Seconds(exit.time), exit.reason.summary)
+    format!(
+        "{} at {}: {}",
+        exit.host,
+        format_seconds(exit.time),
+        exit.reason.summary
+    )
 }
 
 fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {

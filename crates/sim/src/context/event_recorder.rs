@@ -300,8 +300,9 @@ impl EventRecorder {
     /// # Panics
     /// Panics if the host records so many events at one instant that it must be in a livelock.
     pub fn record(&self, host: HostId, kind: EventKind) {
-        let is_real_warm_up = self.real_start.is_some() && self.scenario_start().is_none();
-        if is_real_warm_up {
+        // Only a simulation records its warm-up.
+        let is_warm_up_on_wall_clock = self.real_start.is_some() && self.scenario_start().is_none();
+        if is_warm_up_on_wall_clock {
             return;
         }
 

@@ -61,7 +61,10 @@ fn has_impossible_response(row: &OperationRow, key_history: &[OperationRow]) -> 
 /// Returns a matrix in which `[a][b]` is `true` if `a` must precede `b`. The `initial` state precedes everything, real
 /// time is respected, a write precedes its observers, and a cas follows the other observers of the value it replaced.
 fn direct_constraints(rows: &[OperationRow], values: &[UniqueValue], initial: Node) -> Vec<Vec<bool>> {
-    let mut before = vec![vec![false; rows.len() + 1]; rows.len() + 1];
+    // The graph has a node for each row, followed by `initial`.
+    let node_count = rows.len() + 1;
+    let mut before = vec![vec![false; node_count]; node_count];
+
     for (first, first_row) in rows.iter().enumerate() {
         before[initial][first] = true;
         for (second, second_row) in rows.iter().enumerate() {

@@ -163,7 +163,9 @@ impl CommitQuorum {
         let old_position = old.leader.position(old_index);
         let is_initial = old_index == 0;
         let is_known_committed = is_initial || old.applied.is_some() || before.committed.contains_key(&old_index);
-        if !is_known_committed && self.missing_quorum(leader.node, old_position, before).is_some() {
+        let is_stored_by_quorum = || self.missing_quorum(leader.node, old_position, before).is_none();
+        let is_committed = is_known_committed || is_stored_by_quorum();
+        if !is_committed {
             return Some(ChangeProblem::PreviousUncommitted { index: old_index });
         }
 

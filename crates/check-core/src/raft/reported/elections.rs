@@ -124,25 +124,25 @@ fn check_granted_vote(
     // Any message from that term or a later one may have been the request.
     let heard_term = seen.node(event.host).heard_terms.get(&candidate);
     let was_asked = heard_term.is_some_and(|heard| *heard >= term);
-    let theirs = match seen.campaigns.get(&LeaderId { term, node: candidate }) {
-        Some(&log_end) if was_asked => log_end,
-        _ => {
-            let action = ElectionAction::VotedUnasked { vote: candidate, term };
-            return CURRENT_REQUEST.broken(event, &[candidate], action);
-        }
-    };
+    let campaign = LeaderId { term, node: candidate };
+    let has_campaigned = seen.campaigns.contains_key(&campaign);
+    if !(has_campaigned && was_asked) {
+        let action = ElectionAction::VotedUnasked { vote: candidate, term };
+        return CURRENT_REQUEST.broken(event, &[candidate], action);
+    }
 
-    let ours = before.node(event.host).log_end();
-    if theirs >= ours {
+    let their_log_end = seen.campaigns[&campaign];
+    let own_log_end = before.node(event.host).log_end();
+    if their_log_end >= own_log_end {
         return None;
     }
     let action = ElectionAction::VotedForStaleLog {
         vote: candidate,
         term,
-        their_index: theirs.index,
-        their_term: theirs.term,
-        own_index: ours.index,
-        own_term: ours.term,
+        their_index: their_log_end.index,
+        their_term: their_log_end.term,
+        own_index: own_log_end.index,
+        own_term: own_log_end.term,
     };
     UP_TO_DATE.broken(event, &[candidate], action)
 }

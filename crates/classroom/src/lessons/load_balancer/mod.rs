@@ -284,16 +284,16 @@ impl LoadBalancer {
         let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
         let keeps_up = per_s < 0.8 * self.slow_server_capacity() && responds_in_time;
         let is_overloaded_before_window = SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < window.from_s;
-        if !keeps_up && !is_overloaded_before_window {
-            return;
-        }
 
-        let lost = if keeps_up { 0.0 } else { sent };
         let rationale = if keeps_up {
             "the server is slow but keeps up"
-        } else {
+        } else if is_overloaded_before_window {
             "the slow server gets more requests than it can handle, so its clients time out before it responds"
+        } else {
+            return;
         };
+
+        let lost = if keeps_up { 0.0 } else { sent };
         let tolerance = if policy.is_hashing() {
             Tolerance::for_proportion(sent, self.requests_per_s * window.duration_s())
         } else {
