@@ -267,7 +267,8 @@ fn all_hosts(topology: &Topology) -> Vec<HostId> {
 }
 
 fn build_sim_state(spec: &SimulationSpec) -> Result<Arc<SimState>, RealRunError> {
-    let recorder = EventRecorder::new(spec.topology.host_names.clone(), spec.topology.node_count).with_real_time();
+    let recorder = EventRecorder::new(spec.topology.host_names.clone(), spec.topology.node_count)
+        .with_real_time(std::time::Instant::now());
     let config = SimStateConfig {
         seed: spec.seed,
         latency: spec.latency.clone(),

@@ -164,12 +164,12 @@ impl EventRecorder {
         time.to_scenario(self.scenario_start().unwrap_or(TrueTime::NEVER))
     }
 
-    /// Uses real time instead of simulated time, and starts the warm-up. Events are discarded until
+    /// Uses the real time since `start` instead of simulated time, and starts the warm-up. Events are discarded until
     /// [`EventRecorder::end_warm_up`].
-    pub fn with_real_time(self) -> EventRecorder {
+    pub fn with_real_time(self, start: std::time::Instant) -> EventRecorder {
         self.start_warm_up();
         EventRecorder {
-            real_start: Some(std::time::Instant::now()),
+            real_start: Some(start),
             ..self
         }
     }
@@ -528,7 +528,8 @@ mod tests {
 
     #[test]
     fn only_true_time_advances_during_a_warm_up_in_real_time() {
-        let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time();
+        let recorder =
+            EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time(Instant::now().into_std());
 
         std::thread::sleep(Duration::from_millis(1));
 
@@ -538,7 +539,8 @@ mod tests {
 
     #[test]
     fn events_of_a_warm_up_in_real_time_are_discarded() {
-        let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time();
+        let recorder =
+            EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time(Instant::now().into_std());
 
         recorder.record(HostId(1), EventKind::Pause);
         recorder.end_warm_up();
