@@ -59,11 +59,14 @@ test("one person can play with bots and the keyboard, and crash a server", async
 });
 
 test("phones join with unique names, and markup in a name is escaped", async () => {
+  // On a busy machine, loading all pages at once takes longer than the timeout for one.
+  while (phones.length < PHONES) {
+    phones.push(await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true }));
+  }
+  assert.deepEqual(await accessibilityViolations(phones[0].page), []);
+
   await Promise.all(
-    Array.from({ length: PHONES }, async (_, number) => {
-      const phone = await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true });
-      phones.push(phone);
-      if (!number) assert.deepEqual(await accessibilityViolations(phone.page), []);
+    phones.map(async (phone, number) => {
       await phone.page.fill("#name", number ? "Eva" : "<b>Zoë</b>");
       await phone.page.click("#join button");
       await phone.page.waitForSelector("#counter:not([hidden])");
