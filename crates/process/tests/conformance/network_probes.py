@@ -165,8 +165,9 @@ def power_loss_discards_unsent_data(end):
     return receive(connect(end), 6)
 
 
-@probe(partition(1, 4), peer=write_at(1.5), variants=ENDS)
+@probe(partition(1, 5), peer=write_at(1.5), variants=ENDS)
 def retransmission_backs_off(end):
+    # The partition ends well between two retransmissions, which are due at about 5 s and 8 s.
     return receive(connect(end), 9), within(now(), 7, 9)
 
 
