@@ -31,7 +31,7 @@ impl ResultSummary {
         self.steps += report.keys.iter().map(|key| key.steps).sum::<u64>();
 
         let verification = format_verification(&verify::verify_report(columns, &report));
-        let mut text = format!("{}{verification}", with_integer_times(&report));
+        let mut text = format!("{report:?}{verification}");
         for witness in report.witnesses() {
             for detail in [explain::TimelineDetail::Core, explain::TimelineDetail::All] {
                 text += &explain::witness_timeline(columns, witness, 90, true, detail);
@@ -188,16 +188,4 @@ fn results_match_snapshot() {
         include_str!("output_snapshot.txt"),
         "the results changed; the new table is:\n{table}"
     );
-}
-
-/// Returns the `Debug` text of `report` with times as the snapshot hashes them, for example `at_ns: 5`.
-fn with_integer_times(report: &LinearizabilityReport) -> String {
-    let typed = format!("{report:?}");
-    let mut parts = typed.split(": ScenarioTime(");
-    let mut text = parts.next().unwrap().to_owned();
-    for part in parts {
-        text += "_ns: ";
-        text += &part.replacen(')', "", 1);
-    }
-    text
 }
