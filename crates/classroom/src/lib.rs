@@ -1,8 +1,7 @@
-//! Lessons, case studies and a playground about network failures. Each lesson compares a prediction with a simulation.
+//! Lessons and case studies about network failures. Each lesson compares a prediction with a simulation.
 //!
-//! * `game` (feature `cli`): a classroom game in which students' phones buy from a simulated store.
 //! * `cli` (feature `cli`): the subcommands that this crate adds.
-//! * [`playground`]: the playground engine and its JSON interface.
+//! * [`playground`]: adds the lessons and case studies to the playground's engine.
 //! * [`report`]: reports that compare a lesson's predictions with its measurements.
 //! * [`lessons`]: the lessons and case studies.
 //! * `tcp`: TCP, including its states and timeouts, over simulated datagrams.
@@ -11,8 +10,6 @@
 
 #[cfg(feature = "cli")]
 pub mod cli;
-#[cfg(feature = "cli")]
-mod game;
 pub mod lessons;
 pub mod playground;
 pub mod report;

@@ -1,9 +1,11 @@
 //! The command line of a small executable, which contains only this crate's subcommands and a few systems.
 //!
-//! For anything else, it builds the complete `schism` executable and hands the command line over to it. This must happen
-//! before the command has printed or written anything.
+//! For anything else, it builds another [`Executable`] and hands the command line over to it. This must happen before
+//! the command has printed or written anything.
 
 mod cargo_build;
+
+pub use cargo_build::Executable;
 
 use super::exit_status::CliError;
 use super::{Cli, OutputFormat, run_command_line};
@@ -78,10 +80,10 @@ pub fn main(other_systems: OtherSystems) -> ExitCode {
         .map(|word| word.to_string_lossy().into_owned());
     let is_global_option = |word: &str| word.starts_with('-') || OutputFormat::from_str(word, false).is_ok();
     let subcommand = words.find(|word| word != "help" && !is_global_option(word));
-    if let Some(subcommand) = subcommand
-        && OTHER_SUBCOMMANDS.iter().any(|(name, _)| *name == subcommand)
-    {
-        hand_over();
+    match subcommand.as_deref() {
+        Some("playground") => hand_over(Executable::Playground),
+        Some(name) if OTHER_SUBCOMMANDS.iter().any(|(other, _)| *other == name) => hand_over(Executable::Complete),
+        _ => {}
     }
 
     OTHER_SYSTEMS.get_or_init(|| other_systems);
@@ -107,7 +109,7 @@ pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
         others.names().any(|other| other == name) || is_injected_bug(name) || is_program(name) || is_system_file(name)
     };
     if systems.into_iter().any(|name| is_other(name.as_ref())) {
-        hand_over();
+        hand_over(Executable::Complete);
     }
 }
 
@@ -115,20 +117,20 @@ pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
 pub(crate) fn require_designs(settings: &RunSettings) {
     let Some(others) = OTHER_SYSTEMS.get() else { return };
     if others.designs.iter().any(|name| settings.expect.contains_key(*name)) {
-        hand_over();
+        hand_over(Executable::Complete);
     }
 }
 
 /// Hands the command line over if this is the small executable.
 pub(crate) fn require_complete_executable() {
     if OTHER_SYSTEMS.get().is_some() {
-        hand_over();
+        hand_over(Executable::Complete);
     }
 }
 
-/// Continues in the complete executable, with the same arguments and standard streams.
-fn hand_over() -> ! {
-    let Err(error) = cargo_build::build_complete_executable().and_then(|path| exec(&path));
+/// Continues in `executable`, with the same arguments and standard streams.
+fn hand_over(executable: Executable) -> ! {
+    let Err(error) = executable.build().and_then(|path| exec(&path));
     let status = error.status();
     error.print();
     process::exit(status as i32)

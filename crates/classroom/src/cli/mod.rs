@@ -4,7 +4,6 @@ mod case_study_command;
 mod grade_command;
 mod lesson_command;
 mod list_command;
-mod playground_command;
 mod submission_file;
 mod terminal_io;
 
@@ -19,15 +18,14 @@ pub enum ClassroomCommand {
     #[command(after_help = example("lesson retry-storm --reveal"))]
     Lesson(Box<lesson_command::LessonArgs>),
     /// Serve the interactive playground on localhost.
-    #[command(after_help = example("playground --port 7878"))]
-    Playground(playground_command::PlaygroundArgs),
+    Playground(schism_playground::cli::PlaygroundArgs),
 }
 
 impl CliExtension for ClassroomCommand {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             ClassroomCommand::Lesson(command) => command.run(terminal),
-            ClassroomCommand::Playground(command) => command.run(terminal),
+            ClassroomCommand::Playground(command) => command.run(crate::playground::ENGINE, terminal),
         }
     }
 }

@@ -38,11 +38,6 @@ pub(crate) fn classroom_systems() -> Vec<System> {
     .concat()
 }
 
-/// Returns the names of the [`classroom_systems`].
-pub(crate) fn classroom_system_names() -> Vec<&'static str> {
-    classroom_systems().into_iter().map(System::name).collect()
-}
-
 /// A scripted run. Times are in whole milliseconds, as in the faults that it generates. Nodes are numbered from 1.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RaftScript {

@@ -3,12 +3,12 @@
 //! The engine is stateless. Each request lists all previous steps, and the engine repeats them. Runs are deterministic,
 //! so the repeated steps give the same results.
 
-use super::error::EngineError;
+use super::error::RequestError;
 use super::lesson_api::{DEFAULT_SEED, build_response};
-use super::run_config::JsonSeed;
 use crate::lessons::case_study::find_case;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use schism_core::report::request_span_encoding::RequestSpanTable;
+use schism_playground::engine::JsonSeed;
 use serde_json::json;
 
 /// Returns the state of a case study after `steps`, as JSON.
@@ -19,10 +19,10 @@ pub(super) fn case_study_state(
     name: &str,
     seed: Option<&JsonSeed>,
     steps: &CaseStudySteps,
-) -> Result<String, EngineError> {
+) -> Result<String, RequestError> {
     let seed = seed.map_or(Ok(DEFAULT_SEED), JsonSeed::to_u64)?;
     let Some(case) = find_case(name) else {
-        return Err(EngineError::UnknownCase { name: name.into() });
+        return Err(RequestError::UnknownCase { name: name.into() });
     };
     let case = case.shuffled(seed);
     let (cause, fix) = steps.validate(&case)?;

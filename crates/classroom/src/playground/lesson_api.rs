@@ -2,9 +2,7 @@
 //!
 //! Until the student has answered, responses reveal neither the lesson's claims nor the correct choices.
 
-use super::build_target;
-use super::error::EngineError;
-use super::run_config::JsonSeed;
+use super::error::RequestError;
 use crate::lessons::case_study::{CaseStudy, all_cases};
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
@@ -12,13 +10,14 @@ use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
 use crate::report::raft_replay::{LessonStage, render_replays};
 use crate::report::student_submission::{Submission, parse_student_id};
 use schism_core::report::json_lines::to_json_line;
+use schism_playground::engine::{JsonSeed, build_target};
 use schism_viewer::command_name;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 /// The lesson and seed that a request refers to.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-pub struct LessonRequest {
+pub(super) struct LessonRequest {
     /// The name of the lesson.
     lesson: String,
     /// The student ID. It determines the seed and enables a submission.
@@ -32,21 +31,21 @@ pub(super) const DEFAULT_SEED: u64 = 7;
 
 impl LessonRequest {
     /// Returns the lesson, instantiated for the seed, and the seed.
-    fn load(&self) -> Result<(LessonFile, u64), EngineError> {
+    fn load(&self) -> Result<(LessonFile, u64), RequestError> {
         let Some(lesson_file) = find_lesson(&self.lesson) else {
             let name = self.lesson.clone();
-            return Err(EngineError::UnknownLesson { name });
+            return Err(RequestError::UnknownLesson { name });
         };
         let seed = self.seed()?;
         Ok((lesson_file.with_shuffled_choices(seed), seed))
     }
 
-    fn seed(&self) -> Result<u64, EngineError> {
+    fn seed(&self) -> Result<u64, RequestError> {
         match (&self.student, &self.seed) {
             (Some(id), None) => Ok(student_seed(&parse_student_id(id)?, &self.lesson)),
-            (None, Some(seed)) => seed.to_u64(),
+            (None, Some(seed)) => Ok(seed.to_u64()?),
             (None, None) => Ok(DEFAULT_SEED),
-            (Some(_), Some(_)) => Err(EngineError::StudentAndSeed),
+            (Some(_), Some(_)) => Err(RequestError::StudentAndSeed),
         }
     }
 }
@@ -86,7 +85,7 @@ pub(super) fn list() -> String {
 ///
 /// # Errors
 /// Returns an error if the lesson, student ID or seed is invalid, or if the run is cancelled.
-pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> bool) -> Result<String, EngineError> {
+pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> bool) -> Result<String, RequestError> {
     let (lesson_file, seed) = request.load()?;
     let comparison = compare_sequentially(
         &*lesson_file.model,
@@ -109,7 +108,7 @@ pub(super) fn grade(
     request: &LessonRequest,
     answer: &[String],
     should_continue: &dyn Fn() -> bool,
-) -> Result<String, EngineError> {
+) -> Result<String, RequestError> {
     let (lesson_file, seed) = request.load()?;
     let normalized_answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
     let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, should_continue)?;

@@ -1,7 +1,7 @@
 // Records the playground's initial run: the first scenario of the catalogue, with the default seed.
 import fs from "node:fs";
 import { pathToFileURL } from "node:url";
-import { encodeShareLink } from "./page/share_link.mjs";
+import { encodeShareLink } from "../../../playground/page/share_link.mjs";
 
 const SEED = "7";
 

@@ -8,20 +8,17 @@ use super::lesson_view::LessonRunsView;
 use super::terminal_text::{format_details, split_paragraphs};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_core::report::html::viewer_data::compress_to_base64;
+use schism_playground::charts;
 use schism_viewer::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
 
 const HTML: &str = include_str!("lesson_report.html");
-const CSS: [&str; 3] = [
-    include_str!("lesson_report.css"),
-    WATERFALL_CSS,
-    include_str!("charts.css"),
-];
+const CSS: [&str; 3] = [include_str!("lesson_report.css"), WATERFALL_CSS, charts::CSS];
 /// The HTML viewer's modules that this page reuses.
 const VIEWER_MODULES: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
 /// This page's own modules, as (file name, source) pairs.
 const PAGE_MODULES: [(&str, &str); 3] = [
-    ("evidence_charts.mjs", include_str!("evidence_charts.mjs")),
-    ("request_chart.mjs", include_str!("request_chart.mjs")),
+    ("evidence_charts.mjs", charts::EVIDENCE_MODULE),
+    ("request_chart.mjs", charts::REQUEST_MODULE),
     ("lesson_report.mjs", include_str!("lesson_report.mjs")),
 ];
 

@@ -14,7 +14,7 @@ import {
   toCaseHash,
   toLessonHash,
   valueToSlider,
-} from "../../../classroom/src/playground/page/lesson_url.mjs";
+} from "../../../playground/page/lesson_url.mjs";
 import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
@@ -220,12 +220,13 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
 
 testWithEngine("wasm", "the split-brain lesson shows an animation once it is answered", async (engine) => {
   const { page, context, errors } = await open(engine, "#lesson=split-brain");
-  assert.match(await page.locator("main").innerText(), /standby\s+in\s+the\s+west\s+keeps/);
+  assert.match(await page.locator("main").innerText(), /standby\s+in\s+the\s+east\s+takes/);
   assert.equal(await page.locator("#film").count(), 0);
-  for (const [at, value] of ["0", "100"].entries()) await page.getByRole("spinbutton").nth(at).fill(value);
-  await page.getByLabel(/two in the west and one in the third site/).check();
+  await page.getByLabel(/\bTwo$/).check();
+  for (const [at, value] of ["0", "2"].entries()) await page.getByRole("spinbutton").nth(at).fill(value);
+  await page.getByLabel(/2 in the east and 1 in the third site/).check();
   await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
+  assert.match(await page.locator("#outcome").innerText(), /4 of 4 correct/);
   const caption = page.locator('#film .ring[data-system="dual-primary"] .caption');
   await caption.waitFor({ timeout: 60_000 });
   assert.equal(await caption.textContent(), "The primary sells seats. A standby keeps a copy.");

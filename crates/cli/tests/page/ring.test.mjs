@@ -17,16 +17,11 @@ import { hitTestRing, layoutRing, partitionSegments } from "#viewer/ring_layout.
 import { paintRing } from "#viewer/ring_painter.mjs";
 import { placeholderRun, sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
-import { availableActions, crashLeaderAction } from "../../../classroom/src/playground/page/fault_actions.mjs";
-import { isLessonHash } from "../../../classroom/src/playground/page/lesson_url.mjs";
-import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
-import {
-  createConfig,
-  faultsOf,
-  forkConfig,
-  toEngineConfig,
-} from "../../../classroom/src/playground/page/run_config.mjs";
-import { decodeShareLink, encodeShareLink } from "../../../classroom/src/playground/page/share_link.mjs";
+import { availableActions, crashLeaderAction } from "../../../playground/page/fault_actions.mjs";
+import { isLessonHash } from "../../../playground/page/lesson_url.mjs";
+import { layoutNetwork } from "../../../playground/page/network_diagram.mjs";
+import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../playground/page/run_config.mjs";
+import { decodeShareLink, encodeShareLink } from "../../../playground/page/share_link.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 import { stub } from "./stub.mjs";
 

@@ -1,8 +1,8 @@
 // Tests of the playground's run configuration and its edits. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
-import { raftActions } from "../../../classroom/src/playground/page/raft_actions.mjs";
+import { layoutNetwork } from "../../../playground/page/network_diagram.mjs";
+import { raftActions } from "../../../playground/page/raft_actions.mjs";
 import {
   activeFaultsAt,
   buildRunRequest,
@@ -17,7 +17,7 @@ import {
   withFault,
   withoutFault,
   withSite,
-} from "../../../classroom/src/playground/page/run_config.mjs";
+} from "../../../playground/page/run_config.mjs";
 import { readJsonLines } from "./pages.mjs";
 import { stub } from "./stub.mjs";
 
@@ -134,7 +134,7 @@ test("faults before the fork point cannot be changed", () => {
   assert.throws(() => add(fork, { at_ms: 8999, ...onNode("crash node", "n1") }), /cannot add a fault before the fork/);
   assert.throws(() => withoutFault(fork, 0), /cannot remove a fault/);
   const later = add(fork, { at_ms: 9000, for_ms: 10, ...onLink("partition link", "n1", "n2") });
-  assert.deepEqual(buildRunRequest(later).fork_of, { seed: "7", scenario: "split-brain" });
+  assert.deepEqual(later.fork.original.config, { seed: "7", scenario: "split-brain" });
   assert.equal(buildRunRequest(later).config.faults.length, 2);
 });
 

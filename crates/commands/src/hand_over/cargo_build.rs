@@ -1,4 +1,4 @@
-//! Builds the complete executable from a process that cargo has built, and reuses what cargo compiled for that process.
+//! Builds another executable from a process that cargo has built, and reuses what cargo compiled for that process.
 
 use crate::exit_status::CliError;
 use crate::warn::warn;
@@ -10,15 +10,30 @@ use std::process::{Command, Stdio};
 /// would rerun every build script that depends on one.
 const PACKAGE_VARIABLES: [&str; 4] = ["CARGO_BIN_", "CARGO_MANIFEST_", "CARGO_PKG_", "OUT_DIR"];
 
-/// Builds the `schism` executable, with the profile and in the target directory of the running one, and returns its
-/// path. Prints nothing if the executable is up to date, and otherwise shows cargo's progress on stderr.
-///
-/// # Errors
-/// Returns an error if the running executable is not in a target directory, or if the build fails.
-pub(super) fn build_complete_executable() -> Result<PathBuf, CliError> {
-    cargo_command()
-        .and_then(run_cargo)
-        .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
+/// An executable that is built on first use.
+#[derive(Debug, Clone, Copy)]
+pub enum Executable {
+    /// The playground for the two stores.
+    Playground,
+    /// `schism`, with all subcommands and systems.
+    Complete,
+}
+
+impl Executable {
+    /// Builds the executable, with the profile and in the target directory of the running one, and returns its path.
+    /// Prints nothing if the executable is up to date, and otherwise shows cargo's progress on stderr.
+    ///
+    /// # Errors
+    /// Returns an error if the running executable is not in a target directory, or if the build fails.
+    pub fn build(self) -> Result<PathBuf, CliError> {
+        let package = match self {
+            Executable::Playground => "schism-playground",
+            Executable::Complete => "schism-cli",
+        };
+        cargo_command(package)
+            .and_then(run_cargo)
+            .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
+    }
 }
 
 /// Adds the options that make cargo create the directory of its profile in `dir`.
@@ -30,8 +45,8 @@ fn add_target_options(cargo: &mut Command, dir: &Path) {
     };
 }
 
-/// Returns the command that builds `schism-cli` with the profile, target and directory of the running executable.
-fn cargo_command() -> io::Result<Command> {
+/// Returns the command that builds `package` with the profile, target and directory of the running executable.
+fn cargo_command(package: &str) -> io::Result<Command> {
     // The directory of a profile is TARGET_DIR/PROFILE, or TARGET_DIR/TRIPLE/PROFILE after `--target`.
     let running = std::env::current_exe()?;
     let profile_dir = running.ancestors().find(|dir| dir.join(".cargo-lock").exists());
@@ -47,7 +62,7 @@ fn cargo_command() -> io::Result<Command> {
     let profile = if dir_name == "debug" { "dev".as_ref() } else { dir_name };
 
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--package", "schism-cli"]);
+    cargo.args(["build", "--package", package]);
     cargo.args(["--message-format", "json-render-diagnostics"]);
     cargo.arg("--profile").arg(profile);
     add_target_options(&mut cargo, parent_dir);

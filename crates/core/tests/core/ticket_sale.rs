@@ -98,8 +98,12 @@ impl InteractiveCustomers for SimulatedClass {
 fn run_with_class(system: System, seed: u64) -> (CompletedRun, Rc<SimulatedClass>) {
     let mut scenario = find_built_in("seat-14c").expect("the scenario should be built in");
     scenario.faults.clear();
+    scenario.workload.script.clear();
     scenario.workload.keys = 20;
     scenario.settings.timing.duration_ms = UNTIL_MS;
+    // As in the class game, customers repeat their requests.
+    scenario.settings.timing.attempt_timeout_ms = 400;
+    scenario.settings.timing.operation_timeout_ms = 2500;
 
     let class = Rc::new(SimulatedClass {
         seed,

@@ -1,0 +1,26 @@
+// The notice that is shown while the server compiles what a request needs.
+
+import { createElement } from "#viewer/elements.mjs";
+
+const ID = "compile-notice";
+
+/** @param {boolean} isShown */
+export function toggleCompileNotice(isShown) {
+  const notice = document.getElementById(ID);
+  if (!isShown) {
+    notice?.remove();
+  } else if (!notice) {
+    document.body.append(createNotice());
+  }
+}
+
+function createNotice() {
+  return createElement(
+    "p",
+    { id: ID, className: "note", role: "alert" },
+    createElement("b", { textContent: "Compiling the lessons and the other systems. " }),
+    "This is done once and takes several minutes. The page then continues by itself. Meanwhile, you can ",
+    createElement("a", { href: "./", target: "_blank", textContent: "run Raft and dual-primary in a new tab" }),
+    ".",
+  );
+}

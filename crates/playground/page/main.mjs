@@ -1,0 +1,834 @@
+// Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
+
+import { createElement } from "#viewer/elements.mjs";
+import { RaftView } from "#viewer/raft_view.mjs";
+import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
+import { toggleCompileNotice } from "./compile_notice.mjs";
+import { setUpCopyButton } from "./copy_link.mjs";
+import * as engines from "./engine.mjs";
+import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
+import { startLessons } from "./lesson.mjs";
+import { isLessonHash } from "./lesson_url.mjs";
+import { drawNetwork } from "./network_diagram.mjs";
+import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
+import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
+import {
+  buildRunRequest,
+  createConfig,
+  durationOf,
+  faultsOf,
+  faultTemplates,
+  forkConfig,
+  formatShortSeconds,
+  isBeforeFork,
+  isEdited,
+  sitesOf,
+  stoppingKinds,
+  toEngineConfig,
+  withExecutedFaults,
+  withFault,
+  withLaterEnd,
+  withoutFault,
+  withPurchase,
+  withSite,
+} from "./run_config.mjs";
+import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
+
+/** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+/** @import { Catalogue, FaultFields, RunResponse } from "./types/engine.d.ts" */
+/** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
+/** @import { RecordedRun, RingPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
+
+const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
+
+const isNative = document.documentElement.dataset.engine === "native";
+const engine = isNative ? engines.createNativeEngine(toggleCompileNotice) : engines.createWasmEngine();
+/** @type {Catalogue} */
+let catalogue;
+/**
+ * The fault templates of each menu, keyed by the menu's element ID.
+ * @type {Record<"link-kind" | "node-kind", FaultTemplate[]>}
+ */
+let menus;
+/** @type {RunConfig} */
+let config;
+/**
+ * Every run so far, with its configuration, the engine's response, and the URLs of its report and scenario file.
+ * @type {StoredRun[]}
+ */
+const runs = [];
+/**
+ * The run shown in the ring player.
+ * @type {StoredRun | null}
+ */
+let currentRun = null;
+/** @type {RingPlayer} */
+let ringPlayer;
+/** @type {RaftView} */
+let raftView;
+
+/** @returns {null} */
+const ignoreError = () => null;
+
+const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
+const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
+
+/** @param {string | null} message */
+function showError(message) {
+  byId("refused").hidden = !message;
+  byId("refused").textContent = message ?? "";
+  // Also show the error beside the ring player, because the form is below the fold.
+  byId("told").textContent = message ?? "";
+  raftView.setStatus(message ?? "");
+  return false;
+}
+
+/**
+ * Applies an edit to the configuration and has the engine validate it. Shows the result or the error.
+ * @param {ConfigEdit} edit
+ */
+function applyEdit(edit) {
+  showError(null);
+  try {
+    config = edit(config);
+    refreshPlan();
+  } catch (error) {
+    showError(error.message);
+  }
+  renderForm();
+}
+
+/**
+ * @param {number} number
+ * @param {string} noun
+ */
+const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+function renderForm() {
+  const { plan } = config;
+  // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
+  const title = isEdited(config) ? (config.title ?? `${plan.scenario}, edited`) : plan.title;
+  const description = isEdited(config) ? "" : plan.description;
+  byId("title").textContent =
+    `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
+  byId("description-text").replaceChildren(
+    ...description
+      .trim()
+      .split(/\n\s*\n/)
+      .map((text) => createElement("p", { textContent: text })),
+  );
+  byId("description").hidden = !description.trim();
+  byId("at").max = String(durationOf(config));
+  byId("at").value = String(faultStartMs());
+  renderSites();
+  for (const box of byId("systems").querySelectorAll("input")) {
+    box.checked = config.systems.includes(box.value);
+  }
+
+  /** @param {keyof typeof menus} menu */
+  const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
+  const faulty = drawNetwork(byId("network"), config, faultStartMs(), {
+    onLink: (a, b) => addFault(chosen("link-kind")(a, b)),
+    onNode: (name) => addFault(chosen("node-kind")(name)),
+  });
+  const drawn =
+    faulty.links.size + faulty.nodes.size
+      ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`]
+      : [];
+  const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
+  byId("picture").textContent =
+    `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
+
+  renderFaults();
+  updateUrl();
+  byId("forking").hidden = !config.fork;
+  if (config.fork) {
+    const leaveButton = createElement("button", {
+      type: "button",
+      textContent: "Leave the fork",
+      onclick: () => applyEdit((current) => ({ ...current, fork: null })),
+    });
+    byId("forking").replaceChildren(
+      `This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `,
+      leaveButton,
+    );
+  }
+}
+
+/** @param {FaultFields} fault */
+const addFault = (fault) =>
+  applyEdit((current) =>
+    withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)),
+  );
+
+function renderSites() {
+  // Do not replace a field while the user is typing in it.
+  if (document.activeElement?.closest("#sites")) return;
+  const counts = /** @type {const} */ (["nodes", "clients"]);
+  const fields = sitesOf(config).flatMap((site, index) =>
+    counts.map((field) => {
+      const input = createElement("input", {
+        type: "number",
+        min: "0",
+        max: "20",
+        value: String(site[field]),
+        id: `${field}-${index}`,
+      });
+      input.onchange = () =>
+        applyEdit((current) => withSite(current, index, { [field]: Math.max(0, Math.round(Number(input.value))) }));
+      return createElement("label", {}, `${site.name} ${field} `, input);
+    }),
+  );
+  byId("sites").replaceChildren(...fields);
+}
+
+function renderSystems() {
+  byId("systems").replaceChildren(
+    ...catalogue.systems.map((system) => {
+      const box = createElement("input", { type: "checkbox", value: system });
+      box.onchange = () =>
+        applyEdit((current) => ({
+          ...current,
+          systems: catalogue.systems.filter((name) => (name === system ? box.checked : current.systems.includes(name))),
+        }));
+      return createElement("label", {}, box, ` ${system}`);
+    }),
+  );
+}
+
+function renderFaults() {
+  byId("faults").replaceChildren(
+    ...faultsOf(config).map((fault, index) => {
+      // Show the kind and start time until the engine has returned a description.
+      const description =
+        fault.description ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
+      const remove = createElement("button", {
+        type: "button",
+        textContent: "Remove",
+        disabled: isBeforeFork(config, fault),
+      });
+      remove.setAttribute("aria-label", `Remove: ${description}`);
+      remove.onclick = () => applyEdit((current) => withoutFault(current, index));
+      const show = createElement("button", { type: "button", className: "link", textContent: description });
+      show.onclick = () => goTo(fault.at_ms);
+      return createElement("li", {}, show, " ", remove);
+    }),
+  );
+}
+
+/** @param {number} ms */
+function goTo(ms) {
+  byId("at-s").value = String(ms / 1000);
+  renderForm();
+}
+
+/** @param {string} name */
+function selectScenario(name) {
+  const plan = catalogue.scenarios.find(({ scenario }) => scenario === name);
+  config = createConfig(plan, byId("seed").value.trim() || "0");
+  if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
+  showError(null);
+  // A scenario's nemesis generates its faults from the seed.
+  refreshPlan();
+  if (plan.faults[0]) byId("at-s").value = String(plan.faults[0].at_ms / 1000);
+  renderForm();
+}
+
+/**
+ * Requests the plan of the current configuration, which lists the generated faults and their descriptions. Returns
+ * whether the configuration is valid and was not replaced while the request was in flight.
+ */
+async function refreshPlan() {
+  const requested = config;
+  // Ignore an engine failure here: the next run fails too and reports it.
+  const plan = await engine.request({ request: "plan", config: toEngineConfig(requested) }).catch(ignoreError);
+  if (config !== requested || !plan) return false;
+  if (plan.kind === "refused") {
+    showError(plan.message);
+    return false;
+  }
+
+  const { faults } = plan;
+  const title = isEdited(config) ? plan.title : null;
+  config = config.faults ? { ...config, faults, title } : { ...config, title, plan: { ...config.plan, faults } };
+  renderForm();
+  return true;
+}
+
+/** @param {File} file */
+async function openScenarioFile(file) {
+  const toml = await file.text();
+  const seed = byId("seed").value.trim() || "0";
+  const plan = await engine.request({ request: "plan", config: { toml, seed } });
+  if (plan.kind === "refused") return showError(plan.message);
+  const previousSystems = config.systems;
+  config = createConfig(plan, seed, toml);
+  if (config.systems.length === 0) config.systems = previousSystems;
+  showError(null);
+  renderForm();
+}
+
+/**
+ * @param {string} text
+ * @param {string} type
+ */
+const createBlobUrl = (text, type) => URL.createObjectURL(new Blob([text], { type }));
+
+const isBusy = () => "busy" in document.documentElement.dataset;
+
+/** Cancels any run in progress, such as the initial one. */
+async function cancelRun() {
+  if (!isBusy()) return;
+  while (isBusy()) {
+    engine.stop();
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+  showError(null);
+}
+
+async function submitRun() {
+  await cancelRun();
+  config = { ...config, seed: byId("seed").value.trim() || "0" };
+  if (config.fork && config.seed !== config.fork.original.config.seed) {
+    showError("A fork must use the same seed as the original run.");
+    return;
+  }
+
+  if (!(await executeRun(config))) return;
+  byId("result").focus({ preventScroll: true });
+  byId("result").scrollIntoView({ block: "start" });
+}
+
+/**
+ * Executes a run and shows the result. `display` holds options for the ring player. Returns whether the run completed.
+ * The initial run (`isInitial`) leaves the Run button enabled.
+ * @param {RunConfig} runConfig
+ * @param {DisplayOptions} [display]
+ * @param {boolean} [isInitial]
+ */
+async function executeRun(runConfig, display = {}, isInitial = false) {
+  showError(null);
+  setBusy(true, isInitial);
+  const startTime = performance.now();
+  try {
+    const response = await engine.request(buildRunRequest(runConfig));
+    if (response.kind === "refused") return showError(response.message);
+    await addRun(runConfig, response, performance.now() - startTime, display);
+    return true;
+  } catch (error) {
+    return showError(error.name === "AbortError" ? "Stopped." : `The engine failed: ${error.message}`);
+  } finally {
+    setBusy(false);
+  }
+}
+
+/**
+ * Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time.
+ * @param {RunConfig} requested
+ * @param {RunResponse} response
+ * @param {number | null} duration
+ * @param {DisplayOptions} display
+ */
+async function addRun(requested, response, duration, display) {
+  const runConfig = withExecutedFaults(requested, response.faults);
+  if (config === requested) {
+    config = runConfig;
+    renderForm();
+  }
+  const url = createBlobUrl(response.html, "text/html");
+  const file = createBlobUrl(response.toml, "application/toml");
+  const link = await encodeShareLink(toEngineConfig(runConfig), runConfig.systems);
+  runs.push({ config: runConfig, answer: response, url, file, duration, link });
+  await showRun(runs.length - 1, display);
+}
+
+/**
+ * @param {boolean} busy
+ * @param {boolean} [isInitial]
+ */
+function setBusy(busy, isInitial = false) {
+  byId("run").disabled = busy && !isInitial;
+  const isRunUnavailable = busy || !currentRun;
+  byId("crash-leader").disabled = isRunUnavailable;
+  byId("open-raft").disabled = isRunUnavailable;
+  byId("copy-link").disabled = isRunUnavailable;
+  raftView.setBusy(busy);
+  byId("stop").hidden = !busy;
+  byId("state").textContent = busy ? "running" : "";
+  document.documentElement.toggleAttribute("data-busy", busy);
+  byId("told").textContent = busy ? "running" : byId("told").textContent.replace(/^running$/, "");
+}
+
+const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?" };
+
+/**
+ * Shows a stored run in the results section and in the ring player.
+ * @param {number} index
+ * @param {DisplayOptions} [display]
+ */
+function showRun(index, display = { t: ringPlayer.view.t }) {
+  const { config: runConfig, answer: response, url, file, duration } = runs[index];
+  byId("result").hidden = false;
+  byId("runs").replaceChildren(
+    ...runs.map(({ config }, other) => {
+      const name = `${other + 1}. ${config.plan.scenario}, seed ${config.seed}${config.fork ? `, forked at ${formatShortSeconds(config.fork.at_ms)}` : ""}`;
+      const tab = createElement("button", {
+        type: "button",
+        textContent: name,
+        onclick: () => {
+          loadConfig(runs[other].config);
+          showRun(other);
+        },
+      });
+      tab.setAttribute("aria-pressed", String(other === index));
+      return tab;
+    }),
+  );
+
+  byId("verdicts").replaceChildren(
+    ...response.outcomes.map((outcome) => {
+      const found =
+        outcome.violations[0]?.certificate.explanation ?? (outcome.inconclusive[0] || "every check passed.");
+      const item = createElement(
+        "li",
+        { className: outcome.verdict },
+        createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }),
+      );
+      const sentence = found.replace(/\.?$/, ".");
+      item.append(
+        ` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `,
+      );
+      item.append(createElement("code", { textContent: outcome.digest, title: "digest" }));
+      item.dataset.system = outcome.system;
+      item.dataset.digest = outcome.digest;
+      return item;
+    }),
+  );
+
+  byId("partings").textContent = "";
+  Object.assign(byId("save"), { href: file, download: response.file });
+  byId("whole").href = url;
+  byId("command").textContent = response.command;
+  byId("fork-at").value = String(faultStartMs() / 1000);
+  byId("fork-at").max = String(durationOf(runConfig) / 1000);
+  setViewerUrl(url);
+  byId("parity").textContent =
+    `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
+
+  byId("fork").onclick = () => {
+    const ms = Math.round(Number(byId("fork-at").value) * 1000);
+    loadConfig(forkConfig({ ...runConfig, fork: null }, ms));
+    goTo(ms);
+    byId("setting").scrollIntoView({ block: "start" });
+    byId("at-s").focus({ preventScroll: true });
+  };
+  return showInRingPlayer(runs[index], display);
+}
+
+/**
+ * Sets the URL of the embedded viewer. The report can be large, so it loads only when it scrolls into view.
+ * @param {string} url
+ */
+function setViewerUrl(url) {
+  byId("page").dataset.url = url;
+  if (byId("page").getAttribute("src")) byId("page").src = url;
+}
+
+/**
+ * Decodes a run and shows it in the ring player. Shows nothing if the user selects another run in the meantime.
+ * @param {StoredRun} run
+ * @param {DisplayOptions} display
+ */
+async function showInRingPlayer(run, display) {
+  currentRun = run;
+  // The run recorded at build time is already showing.
+  if (display.isAlreadyShown) return showInRaftView(run, display);
+  const decoded = await decodeRuns(run.answer);
+  const original = await decodeOriginal(run.config);
+  if (currentRun !== run) return;
+  const { config: runConfig } = run;
+  // Feature the seat that the user bought last.
+  ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
+  byId("partings").textContent = describeCommonPrefixes(original, decoded);
+  showInRaftView(run, display);
+}
+
+/**
+ * Returns the stored runs from which a configuration was forked, or none if it is not a fork.
+ * @param {RunConfig} runConfig
+ */
+async function decodeOriginal({ fork }) {
+  if (!fork) return [];
+  const wanted = JSON.stringify(fork.original);
+  const original = runs.findLast((run) => JSON.stringify(buildRunRequest(run.config)) === wanted);
+  return decodeRuns(original.answer);
+}
+
+/**
+ * Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it.
+ * @param {StoredRun} run
+ * @param {DisplayOptions} options
+ */
+function showInRaftView(run, { raft = null, status = "" }) {
+  raftView.load(runTitle(run.config), ringPlayer.runs, isOpenEnded(run.config) ? durationOf(run.config) : null);
+  raftView.open(raft);
+  raftView.setStatus(status);
+  byId("open-raft").hidden = !raftView.runs.length;
+  updateUrl();
+}
+
+function createRaftView() {
+  /** @param {RaftAction} action */
+  const fork = (action) =>
+    forkCurrentRun(action, action.ms, {
+      t: action.ms,
+      raft: raftView.position,
+      status: `Forked: ${action.outcome}. The browser's Back undoes it.`,
+    });
+  return new RaftView(byId("raft"), {
+    closeLabel: "Playground",
+    onMove: updateUrl,
+    onExtend: extendCurrentRun,
+    buttons: [setUpCopyButton(createElement("button"), () => encodeView(currentRun.config))],
+    onClose: ({ t }) => {
+      ringPlayer.view.go(t);
+      byId("open-raft").focus();
+      updateUrl();
+    },
+    getActions: (target, run, step) =>
+      raftActions(currentRun.config, run, step, target, catalogue.kinds).map((action) => ({
+        label: action.label,
+        act: () => fork(action),
+      })),
+  });
+}
+
+/** Repeats the current run with a later end, and stays at the current step. Returns whether the run completed. */
+async function extendCurrentRun() {
+  const longer = withLaterEnd(currentRun.config);
+  const isExtended = await executeRun(longer, {
+    t: raftView.position.t,
+    raft: raftView.position,
+  });
+  if (isExtended) loadConfig(currentRun.config);
+  return isExtended;
+}
+
+/** Opens the Raft view. A sale is for beginners, so it is first repeated on the system that follows the Raft paper. */
+async function openRaftView() {
+  ringPlayer.player.stop();
+  const { t } = ringPlayer.view;
+  const { systems } = currentRun.config;
+  const raft = { t, system: "raft-paper" };
+  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system)) {
+    return raftView.open(raft);
+  }
+
+  await updateUrl();
+  isNewEntry = true;
+  loadConfig({ ...currentRun.config, systems: systems.map((system) => (system === "raft" ? raft.system : system)) });
+  return executeRun(config, {
+    t,
+    raft,
+    status: "The same sale, repeated on Raft as in the paper.",
+  });
+}
+
+/** @param {RunConfig} runConfig */
+const runTitle = (runConfig) =>
+  runConfig.fork
+    ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
+    : isEdited(runConfig)
+      ? (runConfig.title ?? `${runConfig.plan.scenario}, edited`)
+      : runConfig.plan.title;
+
+/**
+ * Describes, for each system, how long two runs are identical.
+ * @param {Run[]} before
+ * @param {Run[]} after
+ */
+const describeCommonPrefixes = (before, after) =>
+  after
+    .map((run) => {
+      const original = before.find(({ system }) => system === run.system);
+      if (!original) return "";
+      const shared = commonEventPrefix(original, run);
+      // A run that has failed can end before the change.
+      const until = Number.isFinite(shared.until) ? formatShortSeconds(shared.until) : "they end";
+      return `${run.system}: both runs have the same ${shared.events} events until ${until}. `;
+    })
+    .join("");
+
+/**
+ * Loads a configuration into the form.
+ * @param {RunConfig} next
+ */
+function loadConfig(next) {
+  config = next;
+  byId("seed").value = next.seed;
+  byId("scenario").value = next.toml ? "" : next.plan.scenario;
+  renderForm();
+}
+
+/**
+ * Forks the current run at time `ms` by applying an action, and by default resumes playback from there.
+ * @param {{ edit: ConfigEdit }} action
+ * @param {number} ms
+ * @param {DisplayOptions} [display]
+ */
+async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true }) {
+  if (!currentRun) return;
+  let fork;
+  try {
+    fork = edit(forkConfig({ ...currentRun.config, fork: null }, ms));
+  } catch (error) {
+    return showError(error.message);
+  }
+
+  // Add a history entry, so that Back returns to the original run. Its position may not be in the URL yet.
+  await updateUrl();
+  isNewEntry = true;
+  loadConfig(fork);
+  if (!(await refreshPlan())) return;
+  await executeRun(config, display);
+}
+
+/** Whether the next URL update adds a history entry, and a counter that identifies the latest update. */
+let isNewEntry = false;
+let urlVersion = 0;
+
+/**
+ * Returns the URL fragment for a configuration at the current time or step.
+ * @param {RunConfig} runConfig
+ */
+async function encodeView(runConfig) {
+  const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
+  return (
+    (await encodeShareLink(
+      toEngineConfig(runConfig),
+      runConfig.systems,
+      raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t,
+    )) + raftPosition
+  );
+}
+
+/** Writes the configuration and the current time to the URL. */
+async function updateUrl() {
+  if (isLessonHash(location.hash) || !currentRun) return;
+  urlVersion += 1;
+  const version = urlVersion;
+  const hash = await encodeView(config);
+  if (version !== urlVersion) return;
+  if (hash !== location.hash) history[isNewEntry ? "pushState" : "replaceState"](null, "", hash);
+  isNewEntry = false;
+}
+
+/**
+ * Builds the configuration for a parsed link. Missing fields take their values from the catalogue.
+ * @param {ShareLink} link
+ * @returns {Promise<RunConfig>}
+ */
+async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes, duration_ms }) {
+  const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
+  if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
+  const plan = toml
+    ? await engine.request({ request: "plan", config: { toml, seed } })
+    : (known ?? catalogue.scenarios[0]);
+  if (plan.kind === "refused") throw new Error(plan.message);
+  const config = createConfig(plan, seed, toml);
+  if (systems?.length) config.systems = systems;
+  if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
+  return {
+    ...config,
+    sites: sites ?? null,
+    faults: faults ?? null,
+    purchases: purchases ?? null,
+    writes: writes ?? null,
+    duration_ms: duration_ms ?? null,
+  };
+}
+
+/**
+ * Shows the run that the URL specifies, executing it unless it is already stored.
+ * @param {RecordedRun | null} [recorded]
+ */
+async function openLink(recorded = null) {
+  if (isLessonHash(location.hash)) return;
+  const hash = location.hash === "#raft" ? EXPLORE_RAFT_LINK : location.hash;
+  await cancelRun();
+
+  /** @type {ShareLink} */
+  let params = {};
+  let linkConfig = null;
+  let linkError = null;
+  try {
+    params = await decodeShareLink(hash);
+    linkConfig = await configFromLink(params);
+  } catch (error) {
+    params = {};
+    linkConfig = await configFromLink({});
+    linkError = error.message;
+  }
+  loadConfig(linkConfig);
+  const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;
+  if (faults[0]) byId("at-s").value = String(faults[0].at_ms / 1000);
+
+  const raft = fromRaftLink(hash);
+  const isAtStart = params.t === undefined && !raft;
+  const display = { t: params.t ?? null, autoplay: isAtStart && isMotionAllowed(), isAsking: isAtStart, raft };
+
+  const link = await encodeShareLink(toEngineConfig(linkConfig), linkConfig.systems);
+  const index = runs.findIndex((run) => run.link === link);
+  if (index >= 0) {
+    loadConfig(runs[index].config);
+    return showRun(index, display);
+  }
+  if (recorded?.link === link) {
+    await addRun(linkConfig, recorded.answer, null, { isAlreadyShown: true });
+    return setBusy(false);
+  }
+
+  ringPlayer.showPlaceholder(
+    runTitle(linkConfig),
+    sitesOf(linkConfig),
+    linkConfig.systems,
+    durationOf(linkConfig),
+    "Running the simulation.",
+  );
+  setBusy(true, true);
+  document.documentElement.dataset.ready = "true";
+  // Ignore edits made in the meantime, which are not part of the link.
+  const runConfig = (await refreshPlan()) ? config : linkConfig;
+  await executeRun(runConfig, display, true);
+  if (linkError) showError(`${linkError} Showing \`${linkConfig.plan.scenario}\` instead.`);
+}
+
+/**
+ * Shows the run that was recorded at build time, so that the page has content before the engine loads. Returns that
+ * run, or null if it is not shown.
+ */
+async function showRecordedRun() {
+  if (isNative || location.hash) return null;
+  /** @type {RecordedRun | null} */
+  const found = await fetch("opening.json")
+    .then((response) => (response.ok ? response.json() : null))
+    .catch(ignoreError);
+  if (!found || location.hash) return null;
+  ringPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
+  return found;
+}
+
+let parity = "";
+
+/** Returns a sentence that states whether WebAssembly runs are known to match native runs. */
+async function describeParity() {
+  if (isNative) return "";
+  /** @type {{ tested: number, different: string[] } | null} */
+  const report = await fetch("parity.json")
+    .then((response) => (response.ok ? response.json() : null))
+    .catch(ignoreError);
+  if (!report) {
+    return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
+  }
+  const { tested, different } = report;
+  return different.length === 0
+    ? `For this build, all ${tested} tested WebAssembly runs have the same digests as the native runs.`
+    : `For this build, ${different.length} of ${tested} runs in WebAssembly differ from the native runs of the same seed: ${different.join(", ")}.`;
+}
+
+function installListeners() {
+  byId("scenario").onchange = () => selectScenario(byId("scenario").value);
+  byId("crash-leader").onclick = () => {
+    const ms = Math.ceil(ringPlayer.view.t);
+    ringPlayer.player.stop();
+    forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
+  };
+  byId("open-raft").onclick = openRaftView;
+  setUpCopyButton(byId("copy-link"), () => encodeView(currentRun.config));
+  // Until the catalogue has arrived, `start` opens the link.
+  addEventListener("popstate", () => catalogue && openLink());
+  new IntersectionObserver((entries) => {
+    const { url } = byId("page").dataset;
+    if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
+  }).observe(byId("page"));
+
+  byId("seed").onchange = () => {
+    config = { ...config, seed: byId("seed").value.trim() || "0" };
+    refreshPlan();
+  };
+  byId("open").onchange = async () => {
+    if (byId("open").files[0]) await openScenarioFile(byId("open").files[0]);
+    byId("open").value = "";
+  };
+  byId("at").oninput = () => goTo(Number(byId("at").value));
+  byId("at-s").oninput = renderForm;
+  byId("reset").onclick = () =>
+    applyEdit((current) => {
+      if (current.fork) throw new Error("leave the fork first");
+      return { ...current, faults: null };
+    });
+  byId("clear").onclick = () =>
+    applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
+
+  byId("setting").onsubmit = (event) => {
+    event.preventDefault();
+    submitRun();
+  };
+  byId("stop").onclick = () => engine.stop();
+  byId("instant").onclick = () => {
+    // The viewer uses milliseconds, and the field uses seconds.
+    const t = byId("page").contentWindow?.schism?.view.t;
+    if (t !== undefined && t !== null) byId("fork-at").value = (t / 1000).toFixed(3);
+  };
+}
+
+async function start() {
+  const engineLocation = isNative ? "on the machine that serves this page" : "in this tab, as WebAssembly";
+  const showsLessons = isLessonHash(location.hash);
+  addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
+  if (showsLessons) return startLessons(engine, engineLocation);
+
+  ringPlayer = createRingPlayer({
+    // Offer no actions while the engine is loading or busy.
+    getActions: (run, target, ms) =>
+      (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds)).map(
+        (action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) }),
+      ),
+    onBuy: (client, key, ms) => {
+      if (!byId("crash-leader").disabled) {
+        forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
+      }
+    },
+    onSeek: () => updateUrl(),
+  });
+  raftView = createRaftView();
+  installListeners();
+
+  const recorded = showRecordedRun();
+  try {
+    catalogue = engines.throwIfRefused(await engine.request({ request: "catalogue" }));
+  } catch (error) {
+    byId("engine").textContent = `Cannot start the engine: ${error.message}`;
+    return;
+  }
+
+  parity = await describeParity();
+  byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
+  byId("scenario").replaceChildren(
+    ...catalogue.scenarios.map(({ scenario }) => createElement("option", { textContent: scenario })),
+  );
+  menus = {
+    "link-kind": faultTemplates(catalogue.kinds, "link"),
+    "node-kind": faultTemplates(catalogue.kinds, "node"),
+  };
+  for (const [id, templates] of Object.entries(menus)) {
+    byId(id).replaceChildren(...templates.map(({ label }) => createElement("option", { textContent: label })));
+  }
+  renderSystems();
+
+  await openLink(await recorded);
+  document.documentElement.dataset.ready = "true";
+}
+
+start();

@@ -1,0 +1,342 @@
+// The playground's run configuration: plain data, and pure functions that edit it. Does not touch the DOM.
+
+/** @import { AddedWrite, EngineConfig, FaultCatalogueEntry, FaultFields } from "./types/engine.d.ts" */
+/** @import { Plan, PlannedFault, Purchase, RunRequest, SiteConfig } from "./types/engine.d.ts" */
+/** @import { FaultTemplate, RunConfig } from "./types/page.d.ts" */
+
+/**
+ * Returns the faults that a click on a link or node (`targetType`) can inject, as `{ label, fault(a, b) }`. `kinds` are
+ * the fault kinds from the engine's catalogue. Faults that stop a node come first.
+ * @param {FaultCatalogueEntry[]} kinds
+ * @param {"link" | "node"} targetType
+ * @returns {FaultTemplate[]}
+ */
+export function faultTemplates(kinds, targetType) {
+  const order = ["stopped", "unavailable", "available"];
+  /**
+   * @param {unknown} template
+   * @param {Record<string, string>} targets
+   * @returns {unknown}
+   */
+  const instantiate = (template, targets) => {
+    if (typeof template === "string") return targets[template] ?? template;
+    if (Array.isArray(template)) return template.map((item) => instantiate(item, targets));
+    if (template === null || typeof template !== "object") return template;
+    return Object.fromEntries(Object.entries(template).map(([key, value]) => [key, instantiate(value, targets)]));
+  };
+
+  const sorted = [...kinds].sort((a, b) => order.indexOf(a.impact) - order.indexOf(b.impact));
+  return sorted
+    .flatMap((kind) => kind.clicks)
+    .filter((click) => click.on === targetType)
+    .map(({ label, fault, for_ms }) => ({
+      label,
+      fault: (a, b) => {
+        const fields = /** @type {FaultFields} */ (instantiate(fault, { "{a}": a, "{b}": b }));
+        return for_ms ? { ...fields, for_ms } : fields;
+      },
+    }));
+}
+
+/**
+ * Returns the names of the fault kinds that stop a node. These have no effect on an already stopped node.
+ * @param {FaultCatalogueEntry[]} kinds
+ */
+export const stoppingKinds = (kinds) =>
+  new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
+
+/**
+ * Returns a fault without the fields that the engine derived, in the form that the engine accepts.
+ * @param {PlannedFault} planned
+ * @returns {PlannedFault}
+ */
+export const withoutDerivedFields = ({ description, links, nodes, origin, ...fault }) => fault;
+
+/**
+ * Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited.
+ * @param {Plan} plan
+ * @param {string} seed
+ * @param {string} [toml]
+ * @returns {RunConfig}
+ */
+export function createConfig(plan, seed, toml) {
+  return {
+    plan,
+    toml,
+    seed,
+    sites: null,
+    faults: null,
+    purchases: null,
+    writes: null,
+    duration_ms: null,
+    title: null,
+    systems: [...plan.systems],
+    fork: null,
+  };
+}
+
+/**
+ * Returns the faults of a configuration: the edited ones, or else the scenario's.
+ * @param {RunConfig} config
+ */
+export const faultsOf = (config) => config.faults ?? config.plan.faults;
+
+/**
+ * Returns the configuration with the faults that its run executed, unless its faults were edited. Fault patterns react
+ * to the run, so the plan does not list their faults, and a fork without them would differ before the fork point.
+ * @param {RunConfig} config
+ * @param {PlannedFault[]} faults
+ */
+export const withExecutedFaults = (config, faults) =>
+  config.faults ? config : { ...config, plan: { ...config.plan, faults } };
+
+/**
+ * Returns the sites of a configuration: the edited ones, or else the scenario's.
+ * @param {RunConfig} config
+ */
+export const sitesOf = (config) => config.sites ?? config.plan.sites;
+
+/**
+ * Returns the duration of a configuration in ms: the edited one, or else the scenario's.
+ * @param {RunConfig} config
+ */
+export const durationOf = (config) => config.duration_ms ?? config.plan.duration_ms;
+
+/**
+ * Returns the sites with the names of their nodes. Nodes are numbered consecutively across sites.
+ * @param {RunConfig} config
+ */
+export function sitesWithNodeNames(config) {
+  const sites = [];
+  let nodeCount = 0;
+  for (const site of sitesOf(config)) {
+    const names = Array.from({ length: site.nodes }, (_, index) => `n${nodeCount + index + 1}`);
+    sites.push({ ...site, names });
+    nodeCount += site.nodes;
+  }
+  return sites;
+}
+
+/**
+ * Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
+ * expectations no longer apply.
+ * @param {RunConfig} config
+ */
+export const isEdited = (config) =>
+  [config.sites, config.faults, config.purchases, config.writes, config.duration_ms].some((edit) => edit !== null);
+
+/**
+ * @param {PlannedFault} a
+ * @param {PlannedFault} b
+ */
+const byStartTime = (a, b) => a.at_ms - b.at_ms;
+/** @param {PlannedFault} planned */
+const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
+/**
+ * @param {PlannedFault} a
+ * @param {PlannedFault} b
+ * @param {Set<string>} stoppingKindNames
+ */
+const hasSameEffect = (a, b, stoppingKindNames) => {
+  /** @param {PlannedFault} fault */
+  const effectKey = (fault) => {
+    const { at_ms, for_ms, ...fields } = withoutDerivedFields(fault);
+    return JSON.stringify(Object.entries(fields).sort());
+  };
+  // A role is resolved during the run, and may refer to a different node each time.
+  if (isRole(a.target) || isRole(b.target)) return false;
+  return stoppingKindNames.has(a.fault) && stoppingKindNames.has(b.fault)
+    ? a.target === b.target
+    : effectKey(a) === effectKey(b);
+};
+/** @param {string | undefined} target */
+const isRole = (target) => target?.startsWith("@") ?? false;
+
+/**
+ * Returns an existing fault that has the same effect as `fault` and overlaps it in time, if there is one.
+ * @param {RunConfig} config
+ * @param {PlannedFault} fault
+ * @param {Set<string>} stoppingKindNames
+ */
+function findOverlappingFault(config, fault, stoppingKindNames) {
+  return faultsOf(config).find(
+    (other) =>
+      hasSameEffect(fault, other, stoppingKindNames) && fault.at_ms < endOf(other) && other.at_ms < endOf(fault),
+  );
+}
+
+/**
+ * Returns the configuration with `fault` added. `stoppingKindNames` is the result of `stoppingKinds`.
+ *
+ * @param {RunConfig} config
+ * @param {PlannedFault} fault
+ * @param {Set<string>} stoppingKindNames
+ * @throws {Error} If the fault starts before the fork point, or overlaps a fault with the same effect.
+ */
+export function withFault(config, fault, stoppingKindNames) {
+  if (config.fork && fault.at_ms < config.fork.at_ms) {
+    throw new Error(`cannot add a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  }
+
+  const other = findOverlappingFault(config, fault, stoppingKindNames);
+  if (other) {
+    const until = endOf(other) === Infinity ? "the end" : formatShortSeconds(endOf(other));
+    const conflict = stoppingKindNames.has(fault.fault)
+      ? `${fault.target} is already stopped`
+      : "the same fault is already active";
+    throw new Error(
+      `${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${other.fault.replaceAll("_", " ")}): remove that fault or choose another time`,
+    );
+  }
+  return { ...config, faults: [...faultsOf(config).map(withoutDerivedFields), fault].sort(byStartTime) };
+}
+
+/**
+ * Returns the configuration with a purchase, `{ at_ms, client, key }`, added.
+ * @param {RunConfig} config
+ * @param {Purchase} purchase
+ */
+export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(config.purchases ?? []), purchase] });
+
+/**
+ * Returns the configuration with a write, `{ at_ms, client, node }`, added. Keeps the faults, which may depend on the writes.
+ * @param {RunConfig} config
+ * @param {AddedWrite} write
+ */
+export function withWrite(config, write) {
+  return {
+    ...config,
+    faults: faultsOf(config).length ? faultsOf(config) : config.faults,
+    writes: [...(config.writes ?? []), write],
+  };
+}
+
+/**
+ * Returns the configuration with the scenario's duration added to the run, and to the faults that end with it.
+ * @param {RunConfig} config
+ */
+export function withLaterEnd(config) {
+  const endMs = durationOf(config);
+  const extraMs = config.plan.duration_ms;
+  /**
+   * @param {PlannedFault} fault
+   * @returns {PlannedFault}
+   */
+  const extend = (fault) =>
+    endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault;
+  return { ...config, duration_ms: endMs + extraMs, faults: config.faults?.map(extend) ?? null };
+}
+
+/**
+ * Returns whether a fault starts before the fork point and therefore cannot be removed.
+ * @param {RunConfig} config
+ * @param {PlannedFault} fault
+ */
+export const isBeforeFork = (config, fault) => Boolean(config.fork && fault.at_ms < config.fork.at_ms);
+
+/**
+ * Returns the configuration without the fault at `index`.
+ *
+ * @param {RunConfig} config
+ * @param {number} index
+ * @throws {Error} If the fault starts before the fork point.
+ */
+export function withoutFault(config, index) {
+  if (isBeforeFork(config, faultsOf(config)[index])) {
+    throw new Error("cannot remove a fault that starts before the fork");
+  }
+  return {
+    ...config,
+    faults: faultsOf(config)
+      .map(withoutDerivedFields)
+      .filter((_, other) => other !== index),
+  };
+}
+
+/**
+ * Returns the configuration with the fault at `index` ending at `at_ms`. The fault may start before the fork point.
+ *
+ * @param {RunConfig} config
+ * @param {number} index
+ * @param {number} at_ms
+ * @throws {Error} If `at_ms` is before the fork point.
+ */
+export function withFaultEnd(config, index, at_ms) {
+  if (config.fork && at_ms < config.fork.at_ms) {
+    throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  }
+  const faults = faultsOf(config).map(withoutDerivedFields);
+  return {
+    ...config,
+    faults: faults.map((fault, other) => (other === index ? { ...fault, for_ms: at_ms - fault.at_ms } : fault)),
+  };
+}
+
+/**
+ * Returns the configuration with a different number of nodes or clients at the site `index`.
+ * @param {RunConfig} config
+ * @param {number} index
+ * @param {Partial<SiteConfig>} change
+ */
+export function withSite(config, index, change) {
+  const sites = sitesOf(config).map((site, other) => (other === index ? { ...site, ...change } : site));
+  return { ...config, sites };
+}
+
+/**
+ * Converts a configuration to the form that the engine accepts.
+ * @param {RunConfig} config
+ */
+export function toEngineConfig(config) {
+  /** @type {EngineConfig} */
+  const result = { seed: config.seed };
+  if (config.toml) result.toml = config.toml;
+  else result.scenario = config.plan.scenario;
+  if (config.sites) result.sites = config.sites;
+  if (config.faults) result.faults = config.faults.map(withoutDerivedFields);
+  if (config.purchases) result.purchases = config.purchases;
+  if (config.writes) result.writes = config.writes;
+  if (config.duration_ms) result.duration_ms = config.duration_ms;
+  return result;
+}
+
+/**
+ * Builds the engine request that runs a configuration.
+ * @param {RunConfig} config
+ * @returns {RunRequest}
+ */
+export function buildRunRequest(config) {
+  return { request: "run", config: toEngineConfig(config), systems: config.systems };
+}
+
+/**
+ * Returns a fork of the configuration, in which only faults that start at `at_ms` or later can be changed.
+ * @param {RunConfig} config
+ * @param {number} at_ms
+ */
+export const forkConfig = (config, at_ms) => ({ ...config, fork: { at_ms, original: buildRunRequest(config) } });
+
+/**
+ * Formats milliseconds as seconds, without trailing zeros.
+ * @param {number} ms
+ */
+export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?0+$/, "")} s`;
+
+/**
+ * Returns the links (keyed by their sorted node names) and nodes that have an active fault at `at_ms`. `others` are
+ * the active faults that have no known links or nodes, such as a fault on the leader.
+ * @param {RunConfig} config
+ * @param {number} at_ms
+ */
+export function activeFaultsAt(config, at_ms) {
+  /** @type {Map<string, PlannedFault>} */
+  const links = new Map();
+  /** @type {Map<string, PlannedFault>} */
+  const nodes = new Map();
+  const active = faultsOf(config).filter((fault) => fault.at_ms <= at_ms && at_ms < endOf(fault));
+  for (const fault of active) {
+    for (const ends of fault.links ?? []) links.set([...ends].sort().join(" "), fault);
+    for (const node of fault.nodes ?? []) nodes.set(node, fault);
+  }
+  return { links, nodes, others: active.filter((fault) => !fault.links?.length && !fault.nodes?.length) };
+}

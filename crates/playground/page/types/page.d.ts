@@ -1,0 +1,140 @@
+// The state of the playground's page.
+
+import type { Player } from "#viewer/playback.mjs";
+import type { MenuAction } from "#viewer/types/dom.d.ts";
+import type { Run } from "#viewer/types/model.d.ts";
+import type { RaftPosition } from "#viewer/types/raft.d.ts";
+import type { Overview, RingTarget } from "#viewer/types/ring.d.ts";
+import type { View } from "#viewer/view.mjs";
+import type { Headline } from "../headline.mjs";
+import type {
+  AddedWrite,
+  CaseProgress,
+  EngineConfig,
+  FaultFields,
+  GradedChoice,
+  Plan,
+  PlannedFault,
+  Purchase,
+  RunRequest,
+  RunResponse,
+  SiteConfig,
+} from "./engine.d.ts";
+
+/** A scenario and the user's edits. A field that was not edited is null. */
+export interface RunConfig {
+  plan: Plan;
+  toml?: string;
+  seed: string;
+  systems: string[];
+  title: string | null;
+  sites: SiteConfig[] | null;
+  faults: PlannedFault[] | null;
+  purchases: Purchase[] | null;
+  writes: AddedWrite[] | null;
+  duration_ms: number | null;
+  fork: { at_ms: number; original: RunRequest } | null;
+}
+
+export type ConfigEdit = (config: RunConfig) => RunConfig;
+
+export interface EditAction {
+  label: string;
+  edit: ConfigEdit;
+}
+
+export interface RaftAction extends EditAction {
+  outcome: string;
+  /** The time of the fork. */
+  ms?: number;
+}
+
+export interface FaultTemplate {
+  label: string;
+  fault(...targets: string[]): FaultFields;
+}
+
+export interface ShareLink extends Partial<EngineConfig> {
+  seed?: string;
+  systems?: string[];
+  t?: number;
+}
+
+export interface StoredRun {
+  config: RunConfig;
+  answer: RunResponse;
+  url: string;
+  file: string;
+  duration: number | null;
+  link: string;
+}
+
+/** The contents of `opening.json`. */
+export interface RecordedRun {
+  title: string;
+  link: string;
+  answer: RunResponse;
+}
+
+/** How the ring player and the Raft view first show a run. */
+export interface DisplayOptions {
+  t?: number | null;
+  autoplay?: boolean;
+  isAsking?: boolean;
+  seat?: number;
+  isAlreadyShown?: boolean;
+  raft?: RaftPosition | null;
+  status?: string;
+}
+
+export interface RingPlayerOptions {
+  getActions(run: Run, target: RingTarget, ms: number): MenuAction[];
+  onBuy(client: number, key: number, ms: number): void;
+  onSeek(ms: number): void;
+}
+
+export interface RingPlayer {
+  view: View;
+  runs: Run[];
+  overview: Overview | null;
+  steps: Float64Array | null;
+  player: Player;
+  headline: Headline;
+  buyAt(letter: string): void;
+  show(title: string, runs: Run[], options?: DisplayOptions): void;
+  showPlaceholder(title: string, sites: SiteConfig[], systems: string[], end: number, note: string): void;
+  step(direction: number): void;
+}
+
+export type AdvanceCase = (progress: CaseProgress, focusId: string) => void;
+
+export interface Decision {
+  id: string;
+  title: string;
+  prompt?: string;
+  choices: string[];
+  verdict?: GradedChoice | null;
+  ran?: string;
+  button: string;
+  decide(choice: string): void;
+}
+
+/** The elements of `index.html` whose specific types matter, by ID. */
+export interface PlaygroundElements {
+  at: HTMLInputElement;
+  "at-s": HTMLInputElement;
+  "copy-link": HTMLButtonElement;
+  "crash-leader": HTMLButtonElement;
+  "for-s": HTMLInputElement;
+  "fork-at": HTMLInputElement;
+  "link-kind": HTMLSelectElement;
+  "node-kind": HTMLSelectElement;
+  open: HTMLInputElement;
+  "open-raft": HTMLButtonElement;
+  page: HTMLIFrameElement;
+  run: HTMLButtonElement;
+  scenario: HTMLSelectElement;
+  seed: HTMLInputElement;
+  time: HTMLInputElement;
+  whole: HTMLAnchorElement;
+}

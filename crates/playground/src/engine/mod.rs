@@ -1,0 +1,388 @@
+//! The playground engine: a single JSON request-response interface.
+//!
+//! [`Engine::handle_request`] takes a JSON request and returns a JSON response, without accessing files, clocks or the network.
+//! The `playground` command serves it to a local browser. Built for WebAssembly, it runs in the browser itself.
+//!
+//! * `run_config`: the scenario that the page requests, and its limits.
+//! * `error`: the reasons why a request is refused.
+
+mod error;
+pub(crate) mod run_config;
+
+pub use run_config::JsonSeed;
+
+use error::EngineError;
+use run_config::{PlaygroundRunConfig, generate_for_raft};
+use schism_core::compare::UnmetExpectation;
+use schism_core::fault::effect::TargetResolver;
+use schism_core::fault::kinds::{FaultCatalogueEntry, FaultKind};
+use schism_core::fault::schedule::Fault;
+use schism_core::fault::topology::Topology;
+use schism_core::report::html::render_html_report_with_data;
+use schism_core::report::html::viewer_data::encode_runs;
+use schism_core::report::json_lines;
+use schism_core::run::System;
+use schism_core::run::{RunOptions, RunOutcome, compare_while};
+use schism_core::scenario::{self, RunInput, RunSpec, Scenario, SiteConfig};
+use schism_core::trace::HostId;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::error::Error;
+
+/// The names of the systems that the [`Extension`] adds. An engine without it also lists them.
+const EXTENSION_SYSTEMS: [&str; 6] = [
+    "primary-backup-async",
+    "primary-backup-sync",
+    "lease",
+    "quorum",
+    "raft-paper",
+    "raft-paper-figure-8",
+];
+
+/// The parts of the engine that take minutes to compile.
+pub trait Extension: Sync {
+    /// Returns all systems of the catalogue, including the two stores.
+    fn systems(&self) -> Vec<System>;
+
+    /// Returns the JSON response to a JSON request about lessons or case studies.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the request is invalid, or if `should_continue` returns `false`.
+    fn handle(&self, request: &str, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>>;
+}
+
+/// A request to the playground engine.
+pub(crate) struct EngineRequest {
+    /// The request as it was received.
+    pub json: String,
+    kind: RequestKind,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "request", rename_all = "snake_case", deny_unknown_fields)]
+enum RequestKind {
+    /// Lists the scenarios, systems and fault kinds.
+    Catalogue,
+    /// Describes the hosts and faults of a configuration without running it.
+    Plan {
+        /// The configuration to describe.
+        config: PlaygroundRunConfig,
+    },
+    /// Runs several systems under the same schedule.
+    Run {
+        /// The configuration to run.
+        config: PlaygroundRunConfig,
+        /// The systems to run, in the order of the results.
+        systems: Vec<String>,
+    },
+
+    // The extension parses the fields of these requests.
+    Lessons,
+    Lesson(IgnoredAny),
+    Answer(IgnoredAny),
+    Case(IgnoredAny),
+}
+
+impl EngineRequest {
+    /// Parses a JSON request.
+    ///
+    /// # Errors
+    /// Returns an error if the request is malformed.
+    pub(crate) fn parse(json: String) -> Result<EngineRequest, EngineError> {
+        let kind = serde_json::from_str(&json).map_err(EngineError::MalformedRequest)?;
+        Ok(EngineRequest { json, kind })
+    }
+
+    /// Returns `true` if handling this request requires a simulation.
+    pub(crate) fn needs_simulation(&self) -> bool {
+        !matches!(
+            self.kind,
+            RequestKind::Catalogue | RequestKind::Plan { .. } | RequestKind::Lessons
+        )
+    }
+
+    fn needs_extension(&self) -> bool {
+        match &self.kind {
+            RequestKind::Catalogue | RequestKind::Plan { .. } => false,
+            RequestKind::Run { systems, .. } => systems.iter().any(|name| EXTENSION_SYSTEMS.contains(&name.as_str())),
+            RequestKind::Lessons | RequestKind::Lesson(_) | RequestKind::Answer(_) | RequestKind::Case(_) => true,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct ErrorResponse<'a> {
+    message: &'a str,
+}
+
+#[derive(Serialize)]
+struct CatalogueResponse {
+    version: &'static str,
+    target: &'static str,
+    scenarios: Vec<PlanResponse>,
+    systems: Vec<&'static str>,
+    kinds: Vec<FaultCatalogueEntry>,
+}
+
+/// A description of a configuration that has not been run.
+#[derive(Serialize)]
+struct PlanResponse {
+    scenario: String,
+    title: String,
+    description: String,
+    duration_ms: u64,
+    operations: u32,
+    sites: Vec<SiteConfig>,
+    nodes: Vec<String>,
+    faults: Vec<PlannedFault>,
+    systems: Vec<&'static str>,
+}
+
+/// A fault with its description and the links and nodes that it affects.
+#[derive(Serialize)]
+struct PlannedFault {
+    #[serde(flatten)]
+    fault: Fault,
+    description: String,
+    /// The links that the fault affects, as distinct pairs of node names. Targets that are given as a role, such as the
+    /// leader, are omitted because they are resolved only during the run.
+    links: BTreeSet<[String; 2]>,
+    /// The affected nodes.
+    nodes: Vec<String>,
+}
+
+impl PlannedFault {
+    fn new(fault: Fault, topology: &Topology) -> PlannedFault {
+        let effect = fault.kind.effect(&TargetResolver {
+            topology,
+            role_holders: Default::default(),
+        });
+        let name = |host: HostId| topology.host_name(host).to_owned();
+        let is_node = |host: HostId| topology.all_nodes().contains(host);
+
+        // List each affected link between two nodes once, regardless of its direction.
+        let mut links = BTreeSet::new();
+        for (from, to) in effect.links() {
+            if is_node(from) && is_node(to) {
+                links.insert([name(from.min(to)), name(from.max(to))]);
+            }
+        }
+        let nodes = effect.nodes().iter().map(name).collect();
+
+        // To the page, a fault without a duration lasts until the end of the run.
+        let for_ms = fault.for_ms.or(fault.kind.default_duration_ms());
+        PlannedFault {
+            description: fault.to_string(),
+            fault: Fault { for_ms, ..fault },
+            links,
+            nodes,
+        }
+    }
+}
+
+/// The response to a run request.
+#[derive(Serialize)]
+struct RunResponse<'a> {
+    /// The build target of the engine. Digests can differ between targets.
+    target: &'static str,
+    outcomes: Vec<&'a RunOutcome>,
+    as_expected: bool,
+    unexpected: &'a [UnmetExpectation],
+    /// The file name under which to save `toml`, which `command` runs.
+    file: String,
+    toml: String,
+    command: String,
+    /// The faults that the runs executed. Unlike the plan, these include the faults of patterns and the times at which
+    /// triggers fired. A fork must start from them to reproduce the original run.
+    faults: Vec<PlannedFault>,
+    /// The runs, as [`encode_runs`] encodes them. The page draws its diagrams from these.
+    viewer_data: String,
+    /// The standalone report, which the page shows in a frame.
+    html: String,
+}
+
+/// The handler of the page's requests. It keeps no state between them.
+#[derive(Clone, Copy)]
+pub struct Engine {
+    extension: Option<&'static dyn Extension>,
+}
+
+impl Engine {
+    /// The engine for Raft and dual-primary, which refuses the requests that need the [`Extension`].
+    pub const STORES_ONLY: Engine = Engine { extension: None };
+
+    /// Returns an engine that handles all requests.
+    pub const fn with_extension(extension: &'static dyn Extension) -> Engine {
+        Engine {
+            extension: Some(extension),
+        }
+    }
+
+    /// Handles a JSON request and returns the JSON response.
+    ///
+    /// The response has a `kind` such as `catalogue`, `plan` or `ran`. If the request fails, the kind is `refused` and
+    /// `message` holds the error.
+    pub fn handle_request(self, request: &str) -> String {
+        match EngineRequest::parse(request.to_owned()) {
+            Ok(request) => self.handle_cancellable(&request, &|| true),
+            Err(error) => error_response(&error.to_string()),
+        }
+    }
+
+    /// Returns `false` if `request` needs the extension, and this engine lacks it.
+    pub(crate) fn can_handle(self, request: &EngineRequest) -> bool {
+        self.extension.is_some() || !request.needs_extension()
+    }
+
+    /// Handles a parsed request. Calls `should_continue` before each simulation step. If that call returns `false`,
+    /// stops and returns an error response.
+    pub(crate) fn handle_cancellable(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
+        self.dispatch(request, should_continue)
+            .unwrap_or_else(|error| error_response(&error.to_string()))
+    }
+
+    fn dispatch(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, EngineError> {
+        let available = match self.extension {
+            Some(extension) => extension.systems(),
+            None if request.needs_extension() => return Err(EngineError::NoExtension),
+            None => schism_kv::SYSTEMS.to_vec(),
+        };
+        System::register(available.clone());
+
+        match &request.kind {
+            RequestKind::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
+            RequestKind::Plan { config } => {
+                let seed = config.seed()?;
+                let spec = generate_for_raft(config.input()?, seed)?;
+                Ok(json_lines::to_json_line("plan", plan(spec)))
+            }
+            RequestKind::Run { config, systems } => {
+                let systems = run_config::parse_systems(systems, &available)?;
+                run_systems(config, &systems, should_continue)
+            }
+            RequestKind::Lessons | RequestKind::Lesson(_) | RequestKind::Answer(_) | RequestKind::Case(_) => {
+                let extension = self.extension.ok_or(EngineError::NoExtension)?;
+                extension
+                    .handle(&request.json, should_continue)
+                    .map_err(EngineError::Extension)
+            }
+        }
+    }
+}
+
+/// Returns the JSON error response for `message`.
+pub(crate) fn error_response(message: &str) -> String {
+    json_lines::to_json_line("refused", ErrorResponse { message })
+}
+
+/// Returns the names of the systems that the page offers.
+fn system_names() -> Vec<&'static str> {
+    let stores = schism_kv::SYSTEMS.into_iter().map(System::name);
+    stores.chain(EXTENSION_SYSTEMS).collect()
+}
+
+/// Returns a description of the build target.
+pub fn build_target() -> &'static str {
+    if cfg!(target_family = "wasm") {
+        "WebAssembly"
+    } else {
+        "native code"
+    }
+}
+
+fn catalogue() -> CatalogueResponse {
+    CatalogueResponse {
+        version: env!("CARGO_PKG_VERSION"),
+        target: build_target(),
+        scenarios: scenario::built_in_scenarios().into_iter().map(plan_built_in).collect(),
+        systems: system_names(),
+        kinds: FaultKind::catalogue(),
+    }
+}
+
+fn plan(spec: RunSpec) -> PlanResponse {
+    let topology = spec.settings.topology();
+    let systems_with_expectation = system_names()
+        .into_iter()
+        .filter(|name| spec.settings.expect.contains_key(*name));
+
+    PlanResponse {
+        scenario: spec.settings.name.clone(),
+        title: spec.settings.title.clone(),
+        description: spec.settings.description.clone(),
+        duration_ms: spec.settings.timing.duration_ms,
+        operations: spec.script.len() as u32,
+        sites: spec.settings.sites.clone(),
+        nodes: topology
+            .node_ids()
+            .map(|node| topology.host_name(node).to_owned())
+            .collect(),
+        faults: spec
+            .faults
+            .into_iter()
+            .map(|fault| PlannedFault::new(fault, &topology))
+            .collect(),
+        systems: systems_with_expectation.collect(),
+    }
+}
+
+/// Returns the plan of seed 0, which runs an adaptive scenario as it is written and so needs no measurement.
+fn plan_built_in(mut scenario: Scenario) -> PlanResponse {
+    scenario.swarm.take_if(|swarm| swarm.adaptive);
+    plan(scenario.generate(0).expect("built-in scenarios should be valid"))
+}
+
+/// Runs `config` on each system, and returns the results as a JSON line.
+fn run_systems(
+    config: &PlaygroundRunConfig,
+    systems: &[System],
+    should_continue: &dyn Fn() -> bool,
+) -> Result<String, EngineError> {
+    let scenario = config.input()?;
+    let seed = config.seed()?;
+    let options = RunOptions::default().with_message_descriptions(true);
+    let comparison = compare_while(&scenario, systems, seed, &options, should_continue)?;
+
+    let file = format!("{}.toml", scenario.settings().name);
+    // An unmodified built-in scenario can be referenced by name.
+    let scenario_arg = if config.is_custom() {
+        file.as_str()
+    } else {
+        scenario.settings().name.as_str()
+    };
+    let command = compare_command(scenario_arg, &scenario, systems, seed);
+
+    let executed = &comparison.runs[0].plan;
+    let viewer_data = encode_runs(&comparison.runs, Some(&comparison));
+    let response = RunResponse {
+        faults: executed
+            .faults()
+            .iter()
+            .map(|fault| PlannedFault::new(fault.clone(), &executed.spec.topology))
+            .collect(),
+        target: build_target(),
+        outcomes: comparison.runs.iter().map(|run| &run.outcome).collect(),
+        as_expected: comparison.as_expected,
+        unexpected: &comparison.unexpected,
+        toml: format!("# {command}\n{}", scenario.to_toml()),
+        html: render_html_report_with_data(&comparison.runs, Some(&comparison), &command, &viewer_data),
+        viewer_data,
+        file,
+        command,
+    };
+    Ok(json_lines::to_json_line("ran", response))
+}
+
+/// Returns the command line that repeats a comparison. `scenario_arg` is the name or the file of `scenario`.
+fn compare_command(scenario_arg: &str, scenario: &RunInput, systems: &[System], seed: u64) -> String {
+    let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+    format!(
+        "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
+        scenario.settings().simulator(),
+        names.join(",")
+    )
+}
+
+#[cfg(test)]
+mod tests;

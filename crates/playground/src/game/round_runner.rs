@@ -1,0 +1,256 @@
+//! Runs a round in real time, and replays it under Raft.
+
+use super::purchase_ledger::PurchaseLedger;
+use super::sale_round::{BreakableComponent, Round, StartError};
+use super::shared_state::{GameState, RoundPhase, SharedGame};
+use schism_core::clients::InteractiveCustomers;
+use schism_core::fault::kinds::{Crash, Partition};
+use schism_core::fault::schedule::{FaultKind, Target};
+use schism_core::history::Operation;
+use schism_core::host::sim_state::SimState;
+use schism_core::kv::Key;
+use schism_core::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
+use schism_core::scenario::Scenario;
+use schism_core::trace::time::ScenarioTime;
+use schism_kv::{DUAL_PRIMARY, RAFT};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The simulated interval between polls of the servers' status.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Starts a round under dual-primary.
+///
+/// # Errors
+/// Returns an error if a round is in progress or a site has no players.
+pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), StartError> {
+    let (scenario, seed) = shared.update(open_sale)?;
+
+    let shared = Arc::clone(shared);
+    std::thread::spawn(move || {
+        run_to_completion(&shared, || play_live(&shared, scenario, seed), RoundPhase::Closed);
+    });
+    Ok(())
+}
+
+/// Creates the next round, and returns its scenario and seed.
+fn open_sale(game: &mut GameState) -> Result<(Scenario, u64), StartError> {
+    if game.phase != RoundPhase::Joining {
+        return Err(StartError::InProgress);
+    }
+
+    let number = game.rounds_started + 1;
+    let round = Round::new(&game.players, number, game.length)?;
+    let scenario = round.scenario.clone();
+
+    game.round = Some(round);
+    game.rounds_started = number;
+    game.phase = RoundPhase::Selling;
+    Ok((scenario, number))
+}
+
+fn play_live(shared: &Arc<SharedGame>, scenario: Scenario, seed: u64) -> Result<CompletedRun, RunError> {
+    let live_input = Rc::new(LiveInput {
+        shared: Arc::clone(shared),
+        started: Instant::now(),
+        active_faults: RefCell::default(),
+    });
+    let hooks = RunHooks {
+        customers: Some(live_input),
+        ..RunHooks::default()
+    };
+
+    let spec = generate(scenario, DUAL_PRIMARY, seed)?;
+    execute_with_hooks(&spec, DUAL_PRIMARY, &RunOptions::default(), hooks)
+}
+
+/// Replays the round under Raft with the same purchases, timing and faults.
+pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
+    let recording = shared.update(|game| {
+        if game.phase != RoundPhase::Closed {
+            return None;
+        }
+        let recording = game.runs.first()?.to_recording();
+        game.phase = RoundPhase::Replaying;
+        Some(recording)
+    });
+    let Some(recording) = recording else { return };
+
+    let shared = Arc::clone(shared);
+    std::thread::spawn(move || {
+        run_to_completion(
+            &shared,
+            || execute(&recording.spec, RAFT, &RunOptions::default()),
+            RoundPhase::Compared,
+        );
+    });
+}
+
+/// Discards a finished round so that a new one can start.
+pub(crate) fn discard_round(game: &mut GameState) {
+    if matches!(game.phase, RoundPhase::Closed | RoundPhase::Compared) {
+        game.round = None;
+        game.runs = Arc::default();
+        game.phase = RoundPhase::Joining;
+    }
+}
+
+/// Executes a run and stores its ledger. If the run fails or panics, discards the round so that a new one can start.
+fn run_to_completion(
+    shared: &SharedGame,
+    play: impl FnOnce() -> Result<CompletedRun, RunError>,
+    next_phase: RoundPhase,
+) {
+    let result = catch_unwind(AssertUnwindSafe(play));
+
+    shared.update(|game| {
+        let Some(round) = &mut game.round else { return };
+        let Ok(Ok(mut run)) = result else {
+            game.phase = RoundPhase::Closed;
+            discard_round(game);
+            return;
+        };
+
+        run.spec.settings.names.clone_from(&round.scenario.settings.names);
+        round.close();
+        round.ledgers.push(PurchaseLedger::from_run(&run));
+        Arc::make_mut(&mut game.runs).push(run);
+        game.phase = next_phase;
+    });
+}
+
+/// The source of live purchases and faults for a run.
+struct LiveInput {
+    shared: Arc<SharedGame>,
+    started: Instant,
+    /// The ID of the active fault for each broken component.
+    active_faults: RefCell<BTreeMap<BreakableComponent, u32>>,
+}
+
+/// The result of advancing a round.
+#[derive(Default)]
+struct RoundProgress {
+    /// The new orders, as `(client, seat)`.
+    orders: Vec<(u32, Key)>,
+    has_display_changed: bool,
+}
+
+impl InteractiveCustomers for LiveInput {
+    /// Advances the round to `now`, and returns the new orders as `(client, seat)`. Also applies the teacher's faults,
+    /// and notifies the browsers if what they display has changed.
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
+        // Keep the simulation in step with real time while the sale is open.
+        let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);
+        if !self.shared.with(is_closed) {
+            let due = self.started + now.since_start();
+            std::thread::sleep(due.saturating_duration_since(Instant::now()));
+        }
+
+        // Polls and the bots' orders are due at whole milliseconds.
+        let now = now.round_down(Duration::from_millis(1));
+        let progress = self.shared.with(|game| self.advance_round(game, now, sim_state));
+        if progress.has_display_changed {
+            self.shared.notify();
+        }
+        progress.orders
+    }
+
+    fn on_purchase_completed(&self, operation: &Operation) {
+        self.shared.update_round(|round| round.record_outcome(operation));
+    }
+}
+
+impl LiveInput {
+    /// Advances the current round, if any, to `now`, applies the teacher's faults, and polls the servers if that is due.
+    fn advance_round(&self, game: &mut GameState, now: ScenarioTime, sim_state: &SimState) -> RoundProgress {
+        let Some(round) = &mut game.round else {
+            return RoundProgress::default();
+        };
+
+        let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
+        let before = displayed_state(round);
+        let orders = round.step(now);
+        let mut has_display_changed = before != displayed_state(round) || !orders.is_empty();
+
+        if round.is_closed && game.phase == RoundPhase::Selling {
+            game.phase = RoundPhase::Closing;
+        }
+
+        self.sync_faults(round, sim_state);
+        let is_poll_due = now == now.round_down(POLL_INTERVAL);
+        if is_poll_due && !round.is_closed {
+            has_display_changed |= poll_servers(round, sim_state);
+        }
+        RoundProgress {
+            orders,
+            has_display_changed,
+        }
+    }
+
+    /// Starts and ends faults to match the teacher's selection.
+    fn sync_faults(&self, round: &Round, sim_state: &SimState) {
+        let mut active_faults = self.active_faults.borrow_mut();
+        let repaired: Vec<_> = active_faults
+            .keys()
+            .filter(|component| !round.broken.contains(component))
+            .cloned()
+            .collect();
+        for component in repaired {
+            if let Some(fault) = active_faults.remove(&component) {
+                sim_state.end_fault(fault);
+            }
+        }
+
+        for component in &round.broken {
+            if active_faults.contains_key(component) {
+                continue;
+            }
+            let fault = sim_state
+                .inject_fault(fault_for(component, round))
+                .expect("the fault is valid for this cluster");
+            active_faults.insert(component.clone(), fault);
+        }
+    }
+}
+
+fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
+    match component {
+        BreakableComponent::Cable => {
+            let sites = round
+                .scenario
+                .settings
+                .sites
+                .iter()
+                .map(|site| vec![Target::from(site.name.as_str())]);
+            Partition {
+                groups: sites.collect(),
+            }
+            .into()
+        }
+        BreakableComponent::Server(name) => Crash {
+            target: name.as_str().into(),
+        }
+        .into(),
+    }
+}
+
+/// Updates the status of each server. Returns `true` if any status changed.
+fn poll_servers(round: &mut Round, sim_state: &SimState) -> bool {
+    let mut has_changed = false;
+    for server in &mut round.servers {
+        let Some(host) = sim_state.host_by_name(&server.name) else {
+            continue;
+        };
+        let is_up = !sim_state.is_down(host);
+        let leads = is_up && sim_state.recorder().is_leader(host);
+
+        has_changed |= is_up != server.is_up || leads != server.leads;
+        server.is_up = is_up;
+        server.leads = leads;
+    }
+    has_changed
+}

@@ -1,0 +1,48 @@
+//! The embedded files of the playground's page.
+
+use crate::charts;
+use schism_viewer::html_page;
+
+pub(super) const INDEX: &str = include_str!("../../page/index.html");
+
+const CSS: &str = "text/css";
+const JAVASCRIPT: &str = "text/javascript";
+
+/// Expands to the entry of [`STATIC_FILES`] for a file in `page/`.
+macro_rules! page_file {
+    ($name:literal, $media_type:expr) => {
+        (
+            concat!("/", $name),
+            include_str!(concat!("../../page/", $name)),
+            $media_type,
+        )
+    };
+}
+
+/// The path, contents and media type of each file, other than the index and the HTML viewer's modules.
+pub(super) const STATIC_FILES: &[(&str, &str, &str)] = &[
+    page_file!("case.mjs", JAVASCRIPT),
+    page_file!("compile_notice.mjs", JAVASCRIPT),
+    page_file!("copy_link.mjs", JAVASCRIPT),
+    page_file!("engine.mjs", JAVASCRIPT),
+    page_file!("fault_actions.mjs", JAVASCRIPT),
+    page_file!("headline.mjs", JAVASCRIPT),
+    page_file!("lesson.css", CSS),
+    page_file!("lesson.mjs", JAVASCRIPT),
+    page_file!("lesson_text.mjs", JAVASCRIPT),
+    page_file!("lesson_url.mjs", JAVASCRIPT),
+    page_file!("main.mjs", JAVASCRIPT),
+    page_file!("network_diagram.mjs", JAVASCRIPT),
+    page_file!("playground.css", CSS),
+    page_file!("raft_actions.mjs", JAVASCRIPT),
+    page_file!("ring_player.mjs", JAVASCRIPT),
+    page_file!("run_config.mjs", JAVASCRIPT),
+    page_file!("share_link.mjs", JAVASCRIPT),
+    ("/page/ring.css", html_page::RING_CSS, CSS),
+    ("/page/waterfall.css", html_page::WATERFALL_CSS, CSS),
+    ("/page/raft.css", html_page::RAFT_CSS, CSS),
+    ("/report/evidence_charts.mjs", charts::EVIDENCE_MODULE, JAVASCRIPT),
+    ("/report/request_chart.mjs", charts::REQUEST_MODULE, JAVASCRIPT),
+    ("/report/charts.css", charts::CSS, CSS),
+    ("/favicon.ico", "", "image/x-icon"),
+];

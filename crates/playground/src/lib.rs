@@ -1,0 +1,27 @@
+//! The playground, in which a browser injects faults into simulated stores, and the class game.
+//!
+//! This crate contains only what the two stores need, so that it compiles quickly. `schism-classroom` adds lessons, case
+//! studies and other systems as an [`engine::Extension`].
+//!
+//! * [`engine`]: answers the page's JSON requests.
+//! * [`charts`]: the parts of the page that the reports of lessons also use.
+//! * `cli` (feature `cli`): the `playground` subcommand.
+//! * `http_server` (feature `cli`): serves the engine and the files of `page/`.
+//! * `complete_executable` (feature `cli`): answers the requests that need the extension, if this process lacks it.
+//! * `game` (feature `cli`): a game in which students' phones buy from a simulated store.
+
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(dead_code, reason = "some code is used only by the server")
+)]
+
+pub mod charts;
+#[cfg(feature = "cli")]
+pub mod cli;
+#[cfg(feature = "cli")]
+mod complete_executable;
+pub mod engine;
+#[cfg(feature = "cli")]
+mod game;
+#[cfg(feature = "cli")]
+mod http_server;
