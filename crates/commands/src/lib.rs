@@ -24,6 +24,7 @@ pub mod output_file_errors;
 pub mod overwrite_guard;
 mod parameter_args;
 mod partitions;
+mod present;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
@@ -114,6 +115,9 @@ enum Command<M: CliExtension> {
     /// Draw which nodes serve, and where there is split-brain, under every partition of a small cluster.
     #[command(after_help = example("partitions --nodes 3 --html partitions.html"))]
     Partitions(partitions::PartitionsArgs),
+    /// Write the slides of a class that compares Raft and dual-primary.
+    #[command(after_help = example("present --html class.html"))]
+    Present(present::PresentArgs),
     /// Run one system with many seeds in parallel; `fuzz` is short for a sweep of `service`.
     #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
     Sweep(ArgsOrSubcommand<sweep::SweepArgs, SweepSubcommand>),
@@ -429,6 +433,7 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
         Command::Partitions(command) => command.run(terminal),
+        Command::Present(command) => command.run(terminal),
         Command::Sweep(ArgsOrSubcommand::Args(command)) => command.run(terminal),
         Command::Sweep(ArgsOrSubcommand::Subcommand(SweepSubcommand::Merge(command))) => command.run(terminal),
         Command::Fuzz(command) => command.with_fuzz_defaults().run(terminal),

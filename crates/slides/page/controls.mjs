@@ -1,0 +1,179 @@
+// The page of a presentation: its frame, keys, buttons, URL fragment, notes, handout and export.
+import { describeStep, drawFrame } from "#slides/frame.mjs";
+import { choiceLetter } from "#slides/presentation.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { renderShape, toMarkup } from "#viewer/svg_tree.mjs";
+
+/** @import { SlidePlayer } from "#slides/player.mjs" */
+/** @import { Step } from "#slides/types.d.ts" */
+/** @typedef {{ label: string, keys: string[], run: () => void }} Command */
+
+/** The time for which the buttons stay visible after the pointer has moved. */
+const CONTROLS_VISIBLE_MS = 2000;
+const KEYS_HINT = "Keys: \u2192 next, \u2190 back, N notes, F full screen. Move the mouse to print or save.";
+
+/**
+ * Connects `player` to the page, and shows the step that the URL names.
+ * @param {SlidePlayer} player
+ */
+export function setUpPage(player) {
+  player.addEventListener("frame", () => {
+    const hint = player.position === 0 ? KEYS_HINT : "";
+    renderShape(document.getElementById("frame"), drawFrame(player.step, { playhead: player.playhead, hint }));
+  });
+  player.addEventListener("stop", () => {
+    document.getElementById("announcement").textContent = describeStep(player.step);
+  });
+
+  const openNotes = setUpNotes(player, (event) => handleKey(event, commands));
+  const print = setUpHandout(player.steps);
+  /** @type {Command[]} */
+  const commands = [
+    { label: "Back", keys: ["arrowleft", "arrowup", "pageup"], run: () => player.back() },
+    { label: "Next", keys: ["arrowright", "arrowdown", "pagedown", " "], run: () => player.next() },
+    { label: "Notes", keys: ["n"], run: openNotes },
+    { label: "Full screen", keys: ["f"], run: toggleFullScreen },
+    { label: "Save as SVG", keys: ["s"], run: () => saveFrame(player) },
+    { label: "Print questions", keys: [], run: () => print("question") },
+    { label: "Print answers", keys: [], run: () => print("result") },
+  ];
+  addEventListener("keydown", (event) => handleKey(event, commands));
+  setUpButtons(commands);
+
+  followFragment(player);
+}
+
+/**
+ * Runs the command of a key, whichever element has the focus. Enter still presses a button.
+ * @param {KeyboardEvent} event
+ * @param {Command[]} commands
+ */
+function handleKey(event, commands) {
+  if (event.altKey || event.ctrlKey || event.metaKey) return;
+  const command = commands.find(({ keys }) => keys.includes(event.key.toLowerCase()));
+  if (!command) return;
+
+  event.preventDefault();
+  // A button with the focus would keep the controls over the narration.
+  if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
+  // A key that is held down would reveal the following answers.
+  if (!event.repeat) command.run();
+}
+
+/** @param {Command[]} commands */
+function setUpButtons(commands) {
+  const controls = document.getElementById("controls");
+  for (const { label, run } of commands) {
+    controls.append(buildElement("button", { type: "button", onclick: run }, label));
+  }
+
+  let timer = 0;
+  const show = () => {
+    controls.classList.add("shown");
+    clearTimeout(timer);
+    timer = setTimeout(() => controls.classList.remove("shown"), CONTROLS_VISIBLE_MS);
+  };
+  addEventListener("pointermove", show);
+  addEventListener("pointerdown", show);
+}
+
+/** @param {Step} step */
+function fragmentOf({ slide, phase }) {
+  const isAnswer = slide.question && phase === "result";
+  return `#slide=${slide.number}${isAnswer ? "&answer" : ""}`;
+}
+
+/**
+ * Keeps the step in the URL fragment, so that it survives a reload.
+ * @param {SlidePlayer} player
+ */
+function followFragment(player) {
+  const showNamedStep = () => {
+    const position = player.steps.findIndex((step) => fragmentOf(step) === location.hash);
+    player.stopAt(Math.max(0, position));
+  };
+
+  player.addEventListener("stop", () => history.replaceState(null, "", fragmentOf(player.step)));
+  addEventListener("hashchange", showNamedStep);
+  showNamedStep();
+}
+
+function toggleFullScreen() {
+  if (document.fullscreenElement) document.exitFullscreen();
+  else document.documentElement.requestFullscreen();
+}
+
+/**
+ * Returns a function that opens the notes. They have their own window, which can stay off the projector.
+ * @param {SlidePlayer} player
+ * @param {(event: KeyboardEvent) => void} onKey
+ */
+function setUpNotes(player, onKey) {
+  /** @type {Window | null} */
+  let notes = null;
+  const update = () => {
+    if (notes && !notes.closed) notes.document.body.replaceChildren(buildNotes(player.step));
+  };
+  player.addEventListener("stop", update);
+  addEventListener("pagehide", () => notes?.close());
+
+  return () => {
+    notes = window.open("", "notes", "width=640,height=560");
+    if (!notes) {
+      alert("The notes open in a second window. Allow this page to open pop-up windows.");
+      return;
+    }
+    notes.document.title = "Notes";
+    notes.addEventListener("keydown", onKey);
+    update();
+  };
+}
+
+/** @param {Step} step */
+function buildNotes({ slide }) {
+  const { question } = slide;
+  const answer = question && `Answer ${choiceLetter(question.answer)}: ${question.choices[question.answer]}`;
+  return buildElement(
+    "main",
+    { style: "margin: 1em; font: 1.2rem/1.4 sans-serif" },
+    buildElement("h3", {}, `${slide.number}/${slide.total}. ${slide.heading}`),
+    [answer, slide.text, slide.notes].filter(Boolean).map((text) => buildElement("p", {}, text)),
+  );
+}
+
+/**
+ * Returns a function that prints one page for each step of a phase. The browser's own command prints the results.
+ * @param {Step[]} steps
+ */
+function setUpHandout(steps) {
+  /** @type {Step["phase"]} */
+  let printedPhase = "result";
+  addEventListener("beforeprint", () => {
+    const printed = steps.filter(({ phase }) => phase === printedPhase);
+    document.getElementById("handout").replaceChildren(...printed.map(buildHandoutPage));
+  });
+  addEventListener("afterprint", () => {
+    printedPhase = "result";
+  });
+
+  /** @param {Step["phase"]} phase */
+  return (phase) => {
+    printedPhase = phase;
+    window.print();
+  };
+}
+
+/** @param {Step} step */
+function buildHandoutPage(step) {
+  const page = buildElement("section");
+  renderShape(page, drawFrame(step));
+  if (step.phase === "result") page.append(buildElement("p", {}, step.slide.notes));
+  return page;
+}
+
+/** @param {SlidePlayer} player */
+function saveFrame({ step, playhead }) {
+  const markup = toMarkup(drawFrame(step, { playhead }));
+  const href = `data:image/svg+xml;charset=utf-8,${encodeURIComponent(markup)}`;
+  buildElement("a", { href, download: `slide-${step.slide.number}-${step.phase}.svg` }).click();
+}

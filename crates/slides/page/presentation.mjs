@@ -1,0 +1,60 @@
+// Decodes a presentation, and divides it into steps. Does not touch the DOM.
+import { inflate } from "#viewer/decode.mjs";
+import { withRingIndexes } from "#viewer/ring_scene.mjs";
+import { buildRun } from "#viewer/run_model.mjs";
+import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
+
+/** @import { PresentationData, Slide, Step } from "#slides/types.d.ts" */
+/** @import { PageData } from "#viewer/types/data.d.ts" */
+
+const NS_PER_MS = 1e6;
+
+/**
+ * Returns the slides of a presentation, with their runs.
+ * @param {PresentationData} presentation
+ * @returns {Promise<Slide[]>}
+ */
+export async function decodeSlides({ runs, slides }) {
+  const panels = await Promise.all(runs.map(async ({ title, data }) => ({ title, run: await decodeRun(data) })));
+
+  return slides.map((slide, index) => ({
+    ...slide,
+    number: index + 1,
+    total: slides.length,
+    panels: slide.runs.map((run) => panels[run]),
+    from: slide.from_ns / NS_PER_MS,
+    until: slide.until_ns / NS_PER_MS,
+  }));
+}
+
+/** @param {string} data */
+async function decodeRun(data) {
+  /** @type {PageData} */
+  const page = JSON.parse(await inflate(data));
+  const run = withRingIndexes(buildRun(page, page.systems[0], 0));
+  assignFeaturedSale([run]);
+  return run;
+}
+
+/**
+ * Returns the steps of a slide: its question, if it has one, and its result.
+ * @param {Slide} slide
+ * @returns {Step[]}
+ */
+export function stepsOf(slide) {
+  /** @type {Step} */
+  const result = { slide, phase: "result" };
+  return slide.question ? [{ slide, phase: "question" }, result] : [result];
+}
+
+/**
+ * Returns the simulated time that a step shows.
+ * @param {Step} step
+ */
+export const timeOf = ({ slide, phase }) => (phase === "question" ? slide.from : slide.until);
+
+/**
+ * Returns the letter of the choice at `index`.
+ * @param {number} index
+ */
+export const choiceLetter = (index) => String.fromCharCode("A".charCodeAt(0) + index);

@@ -1,0 +1,50 @@
+// A presentation, as Rust serializes it and as the page uses it.
+
+import type { Run } from "#viewer/types/model.d.ts";
+
+/** `Presentation` in Rust. */
+export interface PresentationData {
+  title: string;
+  /** `data` is the compressed `PageData` of one run. */
+  runs: { name: string; title: string; data: string }[];
+  slides: (SlideText & { runs: number[]; from_ns: number; until_ns: number })[];
+}
+
+export interface SlideText {
+  heading: string;
+  /** `answer` is an index into `choices`. */
+  question: { choices: string[]; answer: number } | null;
+  text: string;
+  notes: string;
+}
+
+export interface Slide extends SlideText {
+  /** The position of the slide, from 1 to `total`. */
+  number: number;
+  total: number;
+  panels: { title: string; run: Run }[];
+  /** Simulated times in ms. */
+  from: number;
+  until: number;
+}
+
+/** A place at which the presentation waits for a key: before a slide plays, or afterwards. */
+export interface Step {
+  slide: Slide;
+  phase: "question" | "result";
+}
+
+/** A simulated time in ms, and the simulated ms that pass per real ms. */
+export interface Playhead {
+  t: number;
+  speed: number;
+}
+
+export interface FrameOptions {
+  /** The position of a slide that is playing, whose result is still hidden. */
+  playhead?: Playhead | null;
+  /** The number of votes for each choice. */
+  votes?: number[] | null;
+  /** A line about the controls, for the row that the step leaves free. */
+  hint?: string;
+}

@@ -1,0 +1,180 @@
+//! Facts: the questions about a run that a slide can ask, such as `copies(Ana)`.
+
+use crate::error::{SlideError, find_name};
+use crate::run_state::{NodeState, RunState};
+use schism_core::history::Operation;
+use schism_core::kv::{Key, Response};
+use schism_core::run::CompletedRun;
+use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_core::trace::Role;
+
+/// The form of each fact, for error messages.
+const FORMS: &[&str] = &[
+    "nodes",
+    "quorum",
+    "leaders",
+    "leader",
+    "started_faults",
+    "ended_faults",
+    "role(NODE)",
+    "term(NODE)",
+    "commit(NODE)",
+    "log(NODE)",
+    "purchase(CUSTOMER)",
+    "copies(CUSTOMER)",
+    "receipts(SEAT)",
+    "owner(SEAT)",
+];
+
+/// A property of a run that has a value at each time. `docs/reference/slides.md` lists the values.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Fact {
+    Nodes,
+    Quorum,
+    Leaders,
+    Leader,
+    StartedFaults,
+    EndedFaults,
+    Role { node: usize },
+    Term { node: usize },
+    Commit { node: usize },
+    Log { node: usize },
+    Purchase { client: u32 },
+    Copies { client: u32 },
+    Receipts { seat: Key },
+    Owner { seat: Key },
+}
+
+impl Fact {
+    /// Parses a fact, whose argument names a node, customer or seat of `run`.
+    pub(crate) fn parse(text: &str, run: &CompletedRun) -> Result<Fact, SlideError> {
+        let call = text.strip_suffix(')').and_then(|text| text.split_once('('));
+        let (name, argument) = call.unwrap_or((text, ""));
+
+        let names = &run.spec.settings.names;
+        let node = || find_name("node", argument, run.trace.node_ids().map(|node| node.to_string()));
+        let client = || find_name("customer", argument, &names.clients).map(|index| index as u32);
+        let seat = || find_name("seat", argument, &names.keys).map(|index| Key(index as u32));
+
+        Ok(match (name, argument) {
+            ("nodes", "") => Fact::Nodes,
+            ("quorum", "") => Fact::Quorum,
+            ("leaders", "") => Fact::Leaders,
+            ("leader", "") => Fact::Leader,
+            ("started_faults", "") => Fact::StartedFaults,
+            ("ended_faults", "") => Fact::EndedFaults,
+            ("role", _) => Fact::Role { node: node()? },
+            ("term", _) => Fact::Term { node: node()? },
+            ("commit", _) => Fact::Commit { node: node()? },
+            ("log", _) => Fact::Log { node: node()? },
+            ("purchase", _) => Fact::Purchase { client: client()? },
+            ("copies", _) => Fact::Copies { client: client()? },
+            ("receipts", _) => Fact::Receipts { seat: seat()? },
+            ("owner", _) => Fact::Owner { seat: seat()? },
+            _ => {
+                let help = allowed_names_help(text, FORMS.to_vec());
+                return Err(SlideError::new(format!("unknown fact `{text}`"), help));
+            }
+        })
+    }
+
+    /// Returns the value of the fact in a `state` of `run`.
+    pub(crate) fn value(self, run: &CompletedRun, state: &RunState) -> String {
+        let nodes = &state.nodes;
+        let has_unknown_contents = nodes.iter().any(|node| node.has_unknown_contents);
+
+        match self {
+            Fact::Log { .. } | Fact::Copies { .. } | Fact::Owner { .. } if has_unknown_contents => "unknown".into(),
+            Fact::Nodes => nodes.len().to_string(),
+            Fact::Quorum => (nodes.len() / 2 + 1).to_string(),
+            Fact::Leaders => nodes.iter().filter(|node| is_leader(node)).count().to_string(),
+            Fact::Leader => newest_leader(run, state),
+            Fact::StartedFaults => state.started_faults.len().to_string(),
+            Fact::EndedFaults => state.ended_faults.len().to_string(),
+            Fact::Role { node } => nodes[node].role_name().into(),
+            Fact::Term { node } => nodes[node].term.to_string(),
+            Fact::Commit { node } => nodes[node].commit_index.to_string(),
+            Fact::Log { node } => format_log(&nodes[node]),
+            Fact::Purchase { client } => purchase_status(run, state, client).into(),
+            Fact::Copies { client } => count_copies(run, state, client).to_string(),
+            Fact::Receipts { seat } => count_receipts(run, state, seat).to_string(),
+            Fact::Owner { seat } => agreed_owner(run, state, seat),
+        }
+    }
+}
+
+fn is_leader(node: &NodeState) -> bool {
+    node.role() == Some(Role::Leader)
+}
+
+fn newest_leader(run: &CompletedRun, state: &RunState) -> String {
+    let nodes = run.trace.node_ids().zip(&state.nodes);
+    let leaders = nodes.filter(|(_, node)| is_leader(node));
+    match leaders.max_by_key(|(_, node)| node.term) {
+        Some((id, _)) => id.to_string(),
+        None => "nobody".into(),
+    }
+}
+
+fn format_log(node: &NodeState) -> String {
+    let terms: Vec<String> = node.log_terms().iter().map(u64::to_string).collect();
+    terms.join(" ")
+}
+
+/// Returns the operations of the script that have started. The final checks of a run are not among them.
+fn purchases<'a>(run: &'a CompletedRun, state: &RunState) -> impl Iterator<Item = &'a Operation> {
+    let last_id = run.spec.script.last().map_or(0, |operation| operation.id);
+    let operations = run.history.operations.iter();
+    operations.filter(move |operation| operation.id <= last_id && operation.start <= state.time)
+}
+
+fn latest_purchase<'a>(run: &'a CompletedRun, state: &RunState, client: u32) -> Option<&'a Operation> {
+    purchases(run, state)
+        .filter(|purchase| purchase.client == client)
+        .max_by_key(|purchase| purchase.start)
+}
+
+fn purchase_status(run: &CompletedRun, state: &RunState, client: u32) -> &'static str {
+    let Some(purchase) = latest_purchase(run, state, client) else {
+        return "none";
+    };
+    if purchase.end > state.time {
+        return "waiting";
+    }
+
+    match purchase.outcome() {
+        Some(Response::Swapped) => "receipt",
+        Some(_) => "taken",
+        None => "no reply",
+    }
+}
+
+fn count_copies(run: &CompletedRun, state: &RunState, client: u32) -> usize {
+    let Some(purchase) = latest_purchase(run, state, client) else {
+        return 0;
+    };
+    let holders = state.nodes.iter().filter(|node| node.stores(purchase.request_id));
+    holders.count()
+}
+
+fn count_receipts(run: &CompletedRun, state: &RunState, seat: Key) -> usize {
+    purchases(run, state)
+        .filter(|purchase| purchase.key() == seat && purchase.end <= state.time)
+        .filter(|purchase| purchase.outcome() == Some(Response::Swapped))
+        .count()
+}
+
+fn agreed_owner(run: &CompletedRun, state: &RunState, seat: Key) -> String {
+    let owner = state.nodes[0].owners.get(&seat);
+    if state.nodes.iter().any(|node| node.owners.get(&seat) != owner) {
+        return "disputed".into();
+    }
+
+    let Some(purchase) = purchases(run, state).find(|purchase| Some(&purchase.request_id) == owner) else {
+        return "nobody".into();
+    };
+    match run.spec.settings.names.clients.get(purchase.client as usize) {
+        Some(name) => name.clone(),
+        None => format!("client {}", purchase.client),
+    }
+}

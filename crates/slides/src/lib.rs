@@ -1,0 +1,23 @@
+//! Presentations of simulated runs. A slide names the event to which it plays instead of a time, and its statements
+//! are checked against the runs. `docs/reference/slides.md` describes the format.
+//!
+//! * [`Deck`]: a file of slides, with the scenarios and systems that they show.
+//! * [`Slide`]: one slide, as a deck or a lesson file has it.
+//! * [`Presentation`]: slides that have been checked against their runs, and the page that plays them (`page/`).
+//! * [`RunState`]: the state of a run at one time, from which the facts on a slide are read.
+
+mod cursor;
+mod deck;
+mod error;
+mod fact;
+mod page;
+mod presentation;
+mod run_state;
+mod slide;
+
+pub use deck::Deck;
+pub use error::{DeckError, SlideError};
+pub use page::SCRIPT_MODULES;
+pub use presentation::{CheckedQuestion, CheckedSlide, Presentation, ShownRun};
+pub use run_state::{NodeState, RunState};
+pub use slide::{Question, Slide};

@@ -1,0 +1,40 @@
+//! The page of a presentation: one file that needs no server or network access.
+
+use crate::presentation::Presentation;
+use schism_core::report::html::viewer_data::compress_to_base64;
+use schism_viewer::html_page::{self, content_security_policy, embed_modules, escape_html};
+
+const CSS: &str = include_str!("../page/slides.css");
+
+/// The JavaScript modules as (file name, source) pairs. Other modules import them as `#slides/NAME`.
+pub const SCRIPT_MODULES: &[(&str, &str)] = &[
+    ("controls.mjs", include_str!("../page/controls.mjs")),
+    ("frame.mjs", include_str!("../page/frame.mjs")),
+    ("main.mjs", include_str!("../page/main.mjs")),
+    ("pacing.mjs", include_str!("../page/pacing.mjs")),
+    ("player.mjs", include_str!("../page/player.mjs")),
+    ("presentation.mjs", include_str!("../page/presentation.mjs")),
+];
+
+impl Presentation {
+    /// Renders the page that plays the slides.
+    pub fn to_html(&self) -> String {
+        let mut modules = Vec::new();
+        for (name, source) in html_page::SCRIPT_MODULES.iter() {
+            modules.push((format!("#viewer/{name}"), *source));
+        }
+        for (name, source) in SCRIPT_MODULES {
+            modules.push((format!("#slides/{name}"), *source));
+        }
+        let scripts = embed_modules(modules, "#slides/main.mjs");
+        let data = compress_to_base64(&serde_json::json!(self).to_string());
+
+        // Insert the title last so that it is not searched for placeholders.
+        include_str!("../page/slides.html")
+            .replacen("{{policy}}", &content_security_policy(&scripts, CSS), 1)
+            .replacen("{{style}}", CSS, 1)
+            .replacen("{{scripts}}", &scripts, 1)
+            .replacen("{{data}}", &data, 1)
+            .replacen("{{title}}", &escape_html(&self.title), 1)
+    }
+}
