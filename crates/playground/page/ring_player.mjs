@@ -2,7 +2,7 @@
 // links.
 import { inflate } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
-import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { createOverview } from "#viewer/overview.mjs";
 import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import {
   adjacentStepTime,
@@ -11,7 +11,7 @@ import {
   stepTimes,
   stillFrameTime,
 } from "#viewer/playback_speed.mjs";
-import { placeholderRun } from "#viewer/ring_scene.mjs";
+import { placeholderRun, withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";

@@ -1,6 +1,7 @@
 // Draws one frame of a slide as SVG. The screen, the handout and exported files all show it. Does not touch the DOM.
 import { choiceLetter, timeOf } from "#slides/presentation.mjs";
 import { describeRing, drawRing, LIGHT_THEME as THEME } from "#viewer/ring_picture.mjs";
+import { BOLD_WIDTH_FACTOR } from "#viewer/ring_shapes.mjs";
 import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { FrameOptions, Playhead, Slide, Step } from "#slides/types.d.ts" */
@@ -45,9 +46,9 @@ export function drawFrame(step, { playhead = null, votes = null, hint = "" } = {
     "svg",
     attributes,
     shape("rect", { width: WIDTH, height: HEIGHT, fill: THEME.paper }),
-    drawParagraph(slide.heading, HEADING, { size: 34, weight: 700 }),
+    drawParagraph(slide.heading, HEADING, { size: 34, isBold: true }),
     drawPageNumber(slide),
-    drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }),
+    drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }, { hidesAvailability: !showsResult }),
     slide.question && drawChoices(slide.question.choices, answer, votes),
     showsResult && drawParagraph(slide.text, NARRATION, { size: 28 }),
     hasFreeRow && drawParagraph(hint, slide.question ? NARRATION : CHOICES, { size: MIN_FONT_SIZE, fill: THEME.faint }),
@@ -81,8 +82,9 @@ function drawPageNumber({ number, total }) {
 /**
  * @param {Slide} slide
  * @param {Playhead} playhead
+ * @param {{ hidesAvailability: boolean }} options
  */
-function drawPanels({ panels }, { t, speed }) {
+function drawPanels({ panels }, { t, speed }, { hidesAvailability }) {
   const width = PICTURES.width / panels.length;
   const titleArea = { x: GAP / 2, y: -PANEL_TITLE_HEIGHT, width: width - GAP, height: PANEL_TITLE_HEIGHT };
 
@@ -91,8 +93,8 @@ function drawPanels({ panels }, { t, speed }) {
       "g",
       { transform: `translate(${PICTURES.x + index * width} ${PICTURES.y})` },
       shape("rect", { ...titleArea, height: 2, fill: THEME.ink }),
-      drawParagraph(title, titleArea, { size: 26, weight: 700 }),
-      drawRing(run, t, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE, speed, theme: THEME }),
+      drawParagraph(title, titleArea, { size: 26, isBold: true }),
+      drawRing(run, t, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE, speed, hidesAvailability }),
     ),
   );
 }
@@ -117,7 +119,7 @@ function drawChoices(choices, answer, votes) {
       {},
       shape("rect", { ...area, rx: 8, fill: isAnswer ? THEME.good : "none", stroke: THEME.faint }),
       votes && drawVotes(votes, index, area, fill),
-      drawParagraph(isAnswer ? "\u2713" : choiceLetter(index), letterArea, { size: 26, weight: 700, fill }),
+      drawParagraph(isAnswer ? "\u2713" : choiceLetter(index), letterArea, { size: 26, isBold: true, fill }),
       drawParagraph(text, textArea, { size: 26, fill }),
     );
   });
@@ -153,16 +155,17 @@ const baselineOf = (y, fontSize) => y + 0.35 * fontSize;
  * Draws text that is centred vertically in `area`, at the largest font size up to `size` at which it fits.
  * @param {string} text
  * @param {Area} area
- * @param {{ size: number, weight?: number, fill?: string }} style
+ * @param {{ size: number, isBold?: boolean, fill?: string }} style
  */
-function drawParagraph(text, area, { size, weight = 400, fill = THEME.ink }) {
+function drawParagraph(text, area, { size, isBold = false, fill = THEME.ink }) {
   if (!text) return null;
 
+  const widthFactor = isBold ? BOLD_WIDTH_FACTOR : 1;
   let fontSize = size;
-  let lines = wrapLines(text, area.width, fontSize);
+  let lines = wrapLines(text, area.width, fontSize * widthFactor);
   while (lines.length * fontSize * LINE_HEIGHT > area.height && fontSize > MIN_FONT_SIZE) {
     fontSize -= 1;
-    lines = wrapLines(text, area.width, fontSize);
+    lines = wrapLines(text, area.width, fontSize * widthFactor);
   }
 
   const spacing = fontSize * LINE_HEIGHT;
@@ -170,8 +173,12 @@ function drawParagraph(text, area, { size, weight = 400, fill = THEME.ink }) {
   const firstBaseline = baselineOf(firstMiddle, fontSize);
   return shape(
     "g",
-    { "font-size": fontSize, "font-weight": weight, fill },
-    lines.map((line, index) => shape("text", { x: area.x, y: firstBaseline + index * spacing }, line)),
+    { "font-size": fontSize, "font-weight": isBold && "bold", fill },
+    lines.map((line, index) => {
+      // With an explicit length, the line also fits in a wider fallback font.
+      const length = { textLength: estimateTextWidth(line, fontSize * widthFactor), lengthAdjust: "spacingAndGlyphs" };
+      return shape("text", { x: area.x, y: firstBaseline + index * spacing, ...length }, line);
+    }),
   );
 }
 

@@ -30,11 +30,7 @@ export function claimsOf(scene) {
   const { run, t } = scene;
   const leadership = leadershipClaims(scene);
   if (scene.saleClaims?.length) {
-    // The sale is the subject, so only a change of leader is added.
-    const changes = leadership.filter((claim) => isChangeOfLeader(claim, run));
-    const isSettled = scene.saleClaims[0].kind === "sold_once";
-    const claims = isSettled ? scene.saleClaims : [...scene.saleClaims, ...changes];
-    return claims.slice(0, MAX_CLAIMS);
+    return [...scene.saleClaims, ...leadershipDuringSale(scene, leadership)].slice(0, MAX_CLAIMS);
   }
 
   const isIntroduction =
@@ -53,6 +49,20 @@ export function claimsOf(scene) {
   ];
   if (claims.length < 2) claims.push(...networkClaims(scene));
   return claims.length ? claims.slice(0, MAX_CLAIMS) : [{ kind: "running" }];
+}
+
+/**
+ * Returns what a caption about a sale adds until its outcome is known: concurrent leaders, or a change of leader.
+ * @param {Scene} scene
+ * @param {Claim[]} leadership
+ * @returns {Claim[]}
+ */
+function leadershipDuringSale({ run, states, saleClaims }, leadership) {
+  if (["sold_once", "oversold", "overwritten"].includes(saleClaims[0].kind)) return [];
+
+  const nodes = run.nodes.filter((node) => states.get(node).leaderFraction === 1);
+  if (nodes.length > 1) return [{ kind: "concurrent_leaders", nodes }];
+  return leadership.filter((claim) => isChangeOfLeader(claim, run));
 }
 
 /**
@@ -391,6 +401,19 @@ const CLAIM_SENTENCES = {
   receipt: ["good", ({ purchase }) => `${purchase.clientName} has a receipt for ${purchase.seat}.`],
   no_receipt: ["grey", ({ purchase }) => `${purchase.clientName} has no receipt.`],
   taken: ["", ({ purchase }, run) => `${purchase.clientName} is told: already sold to ${run.buyerOf(purchase.found)}.`],
+  minority_entry: [
+    "grey",
+    (claim, run) => `${claim.purchase.clientName}'s purchase is on only ${formatVotes(claim, run)}: no receipt.`,
+  ],
+  deleted_entry: [
+    "",
+    ({ purchase, nodes }, run) =>
+      `${formatNodes(run, nodes)} ${choose(nodes.length, "has", "have")} deleted ${purchase.clientName}'s purchase, which had no receipt.`,
+  ],
+  concurrent_leaders: [
+    "",
+    ({ nodes }, run) => `${formatNodes(run, nodes)} ${nodes.length === 2 ? "both" : "all"} act as ${run.leaderLabel}.`,
+  ],
   sold_once: ["good", ({ purchase }) => `Seat ${purchase.seat} is sold once: to ${purchase.clientName}.`],
   oversold: [
     "bad",
@@ -399,8 +422,8 @@ const CLAIM_SENTENCES = {
   ],
   overwritten: [
     "bad",
-    ({ winner, losers }) =>
-      `The servers keep ${winner.clientName}'s purchase. ` +
+    ({ winner, losers, isLaterWrite }) =>
+      `${isLaterWrite ? "The later write wins: the" : "The"} servers keep ${winner.clientName}'s purchase. ` +
       `${formatList(losers.map(({ clientName }) => `${clientName}'s`))} ${choose(losers.length, "receipt", "receipts")} for ${winner.seat} ${choose(losers.length, "is", "are")} invalid.`,
   ],
 };

@@ -1,7 +1,7 @@
 // The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
 import { lowerBound } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
-import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
+import { formatClientOperation, formatCount, formatEvent, formatResult, formatSeconds } from "#viewer/format.mjs";
 import { isEventVisible } from "#viewer/inspector.mjs";
 import { Player } from "#viewer/playback.mjs";
 
@@ -38,7 +38,7 @@ function searchRun(run, query) {
       run,
       t: operation.start,
       operation,
-      label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}`,
+      label: `#${operation.id} ${formatClientOperation(operation)}: ${formatResult(run, operation)}`,
     }));
   }
 

@@ -23,6 +23,15 @@ export function formatOperation({ op, request, seat, buyer, value, expected }) {
 }
 
 /**
+ * Formats an operation with its client, for example `put k0=341 of client 2` or `Ana's purchase of 14C`.
+ * @param {Operation} operation
+ */
+export function formatClientOperation(operation) {
+  const { buyer, seat, clientName } = operation;
+  return buyer ? `${buyer}'s purchase of ${seat}` : `${formatOperation(operation)} of ${clientName}`;
+}
+
+/**
  * Formats the result of an operation, for example `done at n4` or `read 7 at n1`.
  * @param {Run} run
  * @param {Operation} operation

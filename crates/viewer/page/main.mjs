@@ -17,10 +17,11 @@ import { renderInspector } from "#viewer/inspector.mjs";
 import { setUpLog } from "#viewer/log_view.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
 import { StateReplay } from "#viewer/node_state.mjs";
-import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { createOverview } from "#viewer/overview.mjs";
 import { isMotionAllowed } from "#viewer/playback.mjs";
 import { playbackStartTime, stillFrameTime } from "#viewer/playback_speed.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
+import { withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun, certificateTime } from "#viewer/run_model.mjs";
 import { renderMinorityOutageNotes, renderTables } from "#viewer/tables.mjs";
 import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
@@ -68,6 +69,11 @@ async function start() {
   const page = JSON.parse(await inflate(document.getElementById("data").textContent));
   const runs = page.systems.map((raw, index) => prepareRun(page, raw, index));
   const view = new View(Math.max(...runs.map((run) => run.end)));
+  const overview = createOverview(document.getElementById("opening"), {
+    title: page.scenario.title || page.scenario.name,
+    runs,
+    view,
+  });
   const stops = buildTour(runs);
 
   /** @param {Operation} operation */
@@ -122,11 +128,6 @@ async function start() {
     }
   };
   setUpTheme(redraw);
-  const overview = createOverview(document.getElementById("opening"), {
-    title: page.scenario.title || page.scenario.name,
-    runs,
-    view,
-  });
   const playback = setUpPlayback(view, runs, overview);
   setUpKeys(view, playback, tour);
   setUpZoom(view);
@@ -469,14 +470,7 @@ function setUpTour(view, runs, stops, flush) {
     });
     flush();
 
-    /** @type {HTMLElement} */
-    const nav = container.closest(".tour");
-    /** @type {NodeListOf<HTMLElement>} */
-    const panes = document.querySelectorAll(".pane");
-    // If the panes are stacked, scroll to the pane that this tour stop refers to. Leave room above it for the tour bar.
-    const target = innerWidth < 1000 ? panes[stop.system ?? 0] : nav;
-    target.style.scrollMarginTop = target === nav ? "" : `${nav.offsetHeight}px`;
-    target.scrollIntoView({ block: "start" });
+    scrollToStop(container.closest(".tour"), stop);
     const button = buttons[stop.number - 1];
     container.scrollLeft = button.offsetLeft - container.offsetLeft - SCROLL_MARGIN;
   };
@@ -508,6 +502,22 @@ function setUpTour(view, runs, stops, flush) {
   view.onChange((changed) => changed.includes("stop") && show());
   show();
   return { go };
+}
+
+/**
+ * Moves the ring diagrams between the tour and the timelines, and scrolls to them. If the page that embeds the viewer
+ * has its own rings, scrolls to the timelines.
+ * @param {HTMLElement} tour
+ * @param {TourStop} stop
+ */
+function scrollToStop(tour, stop) {
+  const overview = document.getElementById("opening");
+  if (!overview.hidden) tour.after(overview);
+  tour.parentElement.style.setProperty("--tour-height", `${tour.offsetHeight}px`);
+
+  // On a narrow screen, the systems are stacked.
+  const systems = document.querySelectorAll(overview.hidden ? ".pane" : ".ring");
+  systems[stop.system ?? 0].scrollIntoView({ block: "start" });
 }
 
 /**
@@ -569,7 +579,7 @@ function setUpOverview(view, runs, overview, player) {
     const { t, from, node, operation } = fromHash(hash);
     if (fromRaftLink(hash)) return true;
     const targetsTimeline = [from, node, operation].some((value) => value !== undefined);
-    if (targetsTimeline) document.querySelector(".tour").scrollIntoView({ block: "start" });
+    if (targetsTimeline) document.querySelector("main > .bar").scrollIntoView({ block: "start" });
     return targetsTimeline || t !== undefined;
   };
   addEventListener("hashchange", ({ newURL }) => {
@@ -577,9 +587,9 @@ function setUpOverview(view, runs, overview, player) {
   });
   if (followLink(location.hash) || !player || !overview.highlights.length) return;
 
-  view.set({
-    t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights),
-  });
+  // A comparison does not open with its outcome.
+  const isAtStart = isMotionAllowed() || runs.length > 1;
+  view.set({ t: isAtStart ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights) });
   if (!isMotionAllowed()) return;
   player.start();
 

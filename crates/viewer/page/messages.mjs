@@ -194,7 +194,7 @@ export function drawCross(context, x, y, size) {
  * @param {number} y
  * @param {number} size
  */
-export function strokeCross(context, x, y, size) {
+function strokeCross(context, x, y, size) {
   context.beginPath();
   context.moveTo(x - size, y - size);
   context.lineTo(x + size, y + size);

@@ -12,7 +12,7 @@ const MAX_SPEED = 1.2;
  * Playback timing of a seat sale. `durationMs` is the target length of the sale, and `holdMs` is how long its result
  * stays on screen, both in wall-clock milliseconds. `minSpeed` is the lowest playback speed.
  */
-const SALE_TIMING = { durationMs: 3800, holdMs: 1200, minSpeed: 1 / 60 };
+const SALE_TIMING = { durationMs: 3000, holdMs: 1200, minSpeed: 1 / 45 };
 /** Speed of the slow-motion mode, at which a message between two data centres takes about half a second. */
 export const SLOW_MOTION_SPEED = 1 / 50;
 /** Increase in speed per simulated ms of distance from a highlight. */
@@ -26,6 +26,8 @@ const MAX_HIGHLIGHTS = 6;
  * `fadeMs` is the length of a transition, and `receiptMs` is how long a receipt stays visible.
  */
 const ANIMATION_TIMING = { flightMs: 200, fadeMs: 420, receiptMs: 1100 };
+/** Simulated time in ms for which a receipt stays visible at any speed. */
+const MIN_RECEIPT_MS = 150;
 
 /** @param {number} at */
 const highlightAt = (at) => ({
@@ -53,7 +55,8 @@ export function findHighlights(runs, featured = null) {
   const overlaps = runs.map((run) => run.overlaps.find(({ isSplitBrain }) => isSplitBrain)?.from);
   const end = Math.max(0, ...runs.map((run) => run.end));
   if (featured) {
-    const edges = [...faults.map(({ from }) => from), ...overlaps].filter((t) => t !== undefined);
+    const secondLeaders = runs.map((run) => run.overlaps[0]?.from);
+    const edges = [...faults.map(({ from }) => from), ...secondLeaders].filter((t) => t !== undefined);
     return [...featured.intervals.map(saleHighlight), ...edges.map(highlightAt)]
       .filter(({ at }) => at < featured.until)
       .sort((a, b) => a.at - b.at);
@@ -113,7 +116,7 @@ export const playbackSpeedAt = (highlights, t) =>
 export const animationTimingAt = (speed) => ({
   flightMs: ANIMATION_TIMING.flightMs * speed,
   fadeMs: ANIMATION_TIMING.fadeMs * speed,
-  receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed),
+  receiptMs: Math.max(MIN_RECEIPT_MS, ANIMATION_TIMING.receiptMs * speed),
 });
 
 /**

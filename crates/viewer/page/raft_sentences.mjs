@@ -585,7 +585,9 @@ function describeLogChange(context) {
 
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
   if (appended.length === 1 && operation) {
-    return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
+    const firstIndex = after.log.findIndex((entry) => entry?.requestId === operation.requestId);
+    const content = firstIndex < appended[0] ? `retry of the command at index ${firstIndex}` : "command";
+    return effectClause(`${text}, which holds a client's ${content}: ${formatOperation(operation)}`);
   }
   if (appended.length === 1 && narrator.hasCommands) {
     const isNewLeader = raftRoleOf(before) !== "leader";

@@ -1,224 +1,337 @@
-// Geometry of the ring diagram: the positions of nodes, clients and sites on a canvas. Independent of time.
-import { visibleClients } from "#viewer/seat_sale.mjs";
+// Geometry of the ring diagram. The sites surround the links in two columns, and each node and client has a row of its
+// own, with its log or name on the outside. Links and messages stay between the columns, so they never cover a text.
+// Constants are in multiples of the font size.
 
-/** @import { Site } from "#viewer/types/data.d.ts" */
-/** @import { Point } from "#viewer/types/dom.d.ts" */
-/** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { RingLayout, RingPosition, RingSite, RingTarget } from "#viewer/types/ring.d.ts" */
+/** @import { Box, Point } from "#viewer/types/dom.d.ts" */
+/** @import { Curve, RingColumn, RingDiagram, RingLayout } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { RingRow, RingSite, RingSize } from "#viewer/types/ring_diagram.d.ts" */
 
-/** Node radius as a fraction of the canvas size, and its limits in pixels. */
-const NODE_RADIUS = { fraction: 0.073, min: 17, max: 42 };
-/** Angle of the first site in a tall layout. */
-const ANGLE_TOP = -Math.PI / 2;
-/** Heights in a column of clients, in node radii: of a site's name, and of a client with its receipt. */
-const ROW_HEIGHT = { name: 1.1, client: 2.3 };
-/** Maximum number of customers drawn per site, in the wide and the tall layout. */
-const MAX_CUSTOMERS = { wide: 5, tall: 3 };
+/** Font sizes in pixels: the default size below which clients are omitted, and the largest size. */
+const FONT_SIZE = { comfortable: 16, max: 32 };
+const MAX_CLIENTS_PER_SITE = 5;
 
-/**
- * Returns the angle of the first site in a wide diagram: on the left if it is the west, and on the right otherwise. The
- * other sites follow clockwise.
- * @param {Site[]} sites
- */
-const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
-
-/**
- * Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
- * result, `positions` is keyed by host number and `clients` by client number. The `out` field of a position is the unit
- * vector that points away from the ring.
- * @param {Run} run
- * @param {number} width
- * @param {number} height
- * @returns {RingLayout}
- */
-export function layoutRing(run, width, height) {
-  const tall = height > width * 1.15;
-  const idealRadius = tall ? Math.min(width * 0.12, height * 0.06) : Math.min(width, height) * NODE_RADIUS.fraction;
-  const unit = Math.min(NODE_RADIUS.max, Math.max(NODE_RADIUS.min, idealRadius));
-  const centre = { x: width / 2, y: height / 2 + unit * (tall ? 0 : 0.4) };
-  const inner = tall
-    ? { x: width / 2 - unit * 1.6, y: Math.min(height / 2 - unit * 5.3, width) }
-    : { x: Math.min(width / 2 - unit * 4.3, Math.max(height * 0.42, unit * 5.2)), y: height / 2 - unit * 2.1 };
-  // Clients go along the edge, leaving room for a receipt.
-  const outer = tall
-    ? { x: width / 2 - unit, y: inner.y + unit * 3.2 }
-    : { x: width / 2 - Math.min(unit * 2.2, 52), y: height / 2 - unit * 1.7 };
-  /**
-   * @param {Point} ellipse
-   * @param {number} angle
-   */
-  const at = (ellipse, angle) => ({
-    x: centre.x + ellipse.x * Math.cos(angle),
-    y: centre.y + ellipse.y * Math.sin(angle),
-    out: { x: Math.cos(angle), y: Math.sin(angle) },
-  });
-
-  /** @type {Map<number, RingPosition>} */
-  const positions = new Map();
-  // A site without nodes also gets a slot.
-  const slots = run.sites.map((site) => Math.max(1, site.nodes.length));
-  const slotCount = slots.reduce((sum, slot) => sum + slot, 0);
-  const step = (2 * Math.PI) / Math.max(1, slotCount);
-  let angle = (tall ? ANGLE_TOP : firstSiteAngle(run.sites)) - ((slots[0] - 1) / 2) * step;
-  const isAlone = run.nodes.length === 1;
-  const sites = run.sites.map((site, index) => {
-    const from = angle;
-    const middle = from + ((slots[index] - 1) / 2) * step;
-    for (const [number, node] of site.nodes.entries()) {
-      positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step));
-    }
-    angle = from + slots[index] * step;
-    const shown = visibleClients(
-      run,
-      site,
-      tall
-        ? MAX_CUSTOMERS.tall
-        : Math.min(MAX_CUSTOMERS.wide, Math.floor((height / unit - 1 - ROW_HEIGHT.name) / ROW_HEIGHT.client)),
-    );
-    return {
-      name: site.name,
-      nodes: site.nodes,
-      clients: shown,
-      from,
-      rim: at(outer, middle),
-      centre: at(inner, middle),
-    };
-  });
-
-  /** @type {RingLayout} */
-  const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
-  if (tall) {
-    for (const site of sites) {
-      placeClientsInRow(ring, site);
-    }
-  } else {
-    for (const side of [-1, 1]) {
-      placeClientsInColumn(
-        ring,
-        sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side),
-        side,
-      );
-    }
-  }
-  for (const [index, { client_host: host }] of run.sites.entries()) {
-    if (host !== null) positions.set(host, sites[index].rim);
-  }
-  return ring;
-}
+export const TITLE_HEIGHT = 1.35;
+const SITE_GAP = 0.5;
+const PADDING = 0.4;
+/** The space inside a site for the links between its nodes. */
+const LOCAL_LINKS_WIDTH = 2;
+/** The size of a node or ticket, and the smallest height of its row. */
+const NODE = { width: 4.2, height: 2.5, row: 4.4 };
+const TABLE_NODE = { width: 6.2, height: 1.6, row: 2.1 };
+const TICKET = { width: 4.8, height: 1.45, row: 1.75 };
+/** The widths of the columns of a table of logs. */
+export const TABLE_WIDTHS = { links: 3.2, crown: 1.6, cell: 1.65, counter: 4.5, deleted: 3.6 };
+/** The factor by which rows may grow to fill the height. */
+const MAX_STRETCH = 1.4;
 
 /**
- * Places a site's clients along the edge of a tall ring, and its name at the left edge.
- * @param {RingLayout} layout
- * @param {RingSite} site
+ * Returns the nodes of all sites.
+ * @param {RingDiagram} diagram
  */
-function placeClientsInRow({ width, unit, clients }, site) {
-  const { rim } = site;
-  const count = site.clients.length;
-  const spacing = Math.min(unit * 3, (width - unit) / count);
-  site.clients.forEach((client, number) => {
-    const along = (number - (count - 1) / 2) * spacing;
-    clients.set(client, { x: rim.x - rim.out.y * along, y: rim.y + rim.out.x * along, out: rim.out, spacing });
-  });
-  site.label = { x: 1, y: rim.y - Math.sign(rim.out.y) * unit * 1.35 };
-}
-
-/**
- * Places the clients of `sites` in one column, to the left (`side` is -1) or right (1) of a wide ring. Each site's name
- * goes above its clients or, if it has none, beside its nodes.
- * @param {RingLayout} layout
- * @param {RingSite[]} sites
- * @param {number} side
- */
-function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, side) {
-  const x = centre.x + side * outer.x;
-  const rows = sites.reduce((sum, site) => sum + site.clients.length, 0);
-  const namesHeight = sites.filter((site) => site.clients.length).length * ROW_HEIGHT.name * unit;
-  const spacing = Math.min(unit * ROW_HEIGHT.client, (height - unit - namesHeight) / rows);
-  let y = Math.min(centre.y, height / 2) - (rows * spacing + namesHeight) / 2;
-
-  for (const site of sites.toSorted((a, b) => a.rim.y - b.rim.y)) {
-    if (!site.clients.length) {
-      site.label = { x: site.centre.x + side * unit * 2.2, y: site.centre.y - unit * 1.2 };
-      continue;
-    }
-    site.label = { x, y: y + (ROW_HEIGHT.name * unit) / 2 };
-    y += ROW_HEIGHT.name * unit;
-    site.rim = { ...site.rim, x, y: y + (site.clients.length * spacing) / 2 };
-    // The clients follow the nodes' clockwise order.
-    for (const client of side < 0 ? site.clients.toReversed() : site.clients) {
-      clients.set(client, { x, y: y + spacing * 0.3, out: site.rim.out, spacing });
-      y += spacing;
-    }
-  }
-}
-
-/**
- * Returns the node or link at a point, as `{ node }` or `{ link: [a, b] }`, or null if there is neither. Customers are
- * not hit-tested, because they have their own buttons.
- * @param {Run} run
- * @param {RingLayout} ring
- * @param {number} x
- * @param {number} y
- * @returns {RingTarget | null}
- */
-export function hitTestRing(run, ring, x, y) {
-  /** @param {Point} position */
-  const distanceTo = (position) => Math.hypot(position.x - x, position.y - y);
-  const node = run.nodes.find((id) => distanceTo(ring.positions.get(id)) <= ring.unit * 1.15);
-  if (node !== undefined) return { node };
-
-  let nearest = null;
-  let distance = 9;
-  for (const link of nodePairs(run)) {
-    const [a, b] = link.map((end) => ring.positions.get(end));
-    const dx = b.x - a.x;
-    const dy = b.y - a.y;
-    const along = ((x - a.x) * dx + (y - a.y) * dy) / (dx * dx + dy * dy || 1);
-    const offset = along < 0 || along > 1 ? Infinity : Math.hypot(x - a.x - along * dx, y - a.y - along * dy);
-    if (offset < distance) {
-      nearest = link;
-      distance = offset;
-    }
-  }
-  return nearest && { link: nearest };
-}
-
-/**
- * Returns the line segments, as `[from, to]`, that separate the `sides` of a partition. Each starts just outside the
- * ring, between two nodes on different sides. Two sides get one straight line if it clears every node. Otherwise, the
- * segments meet at the centre.
- * @param {RingLayout} ring
- * @param {number[][]} sides
- * @returns {Point[][]}
- */
-export function partitionSegments(ring, sides) {
-  /** @param {number} node */
-  const sideOf = (node) => sides.findIndex((side) => side.includes(node));
-  const order = ring.sites.flatMap(({ nodes, from }) =>
-    nodes.map((node, number) => ({ node, angle: from + number * ring.step })),
-  );
-  const rim = { x: ring.inner.x + ring.unit * 1.7, y: ring.inner.y + ring.unit * 1.7 };
-  const gaps = order
-    .filter(({ node }, index) => sideOf(node) !== sideOf(order[(index + 1) % order.length].node))
-    .map(({ angle }) => ring.at(rim, angle + ring.step / 2));
-
-  if (gaps.length === 2) {
-    const [a, b] = gaps;
-    // The distance from the line, which is positive on one side of the line and negative on the other.
-    /** @param {Point} point */
-    const offset = ({ x, y }) => ((b.x - a.x) * (y - a.y) - (b.y - a.y) * (x - a.x)) / Math.hypot(b.x - a.x, b.y - a.y);
-    /** @param {number} sign */
-    const isClear = (sign) =>
-      order.every(({ node }) => offset(ring.positions.get(node)) * (sideOf(node) ? sign : -sign) > ring.unit * 1.2);
-    if (isClear(1) || isClear(-1)) return [gaps];
-  }
-  return gaps.map((gap) => [gap, ring.centre]);
-}
+export const nodesOf = ({ sites }) => sites.flatMap(({ nodes }) => nodes);
 
 /**
  * Returns every unordered pair of nodes.
- * @param {{ nodes: number[] }} group
+ * @param {number[]} nodes
  */
-export function nodePairs({ nodes }) {
-  return nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b]));
+export const nodePairs = (nodes) => nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b]));
+
+/** @param {Box} box */
+export const centreOf = ({ x, y, width, height }) => ({ x: x + width / 2, y: y + height / 2 });
+
+/**
+ * @param {Point} centre
+ * @param {number} width
+ * @param {number} height
+ * @returns {Box}
+ */
+export const boxAround = ({ x, y }, width, height) => ({ x: x - width / 2, y: y - height / 2, width, height });
+
+/**
+ * Returns the box between two x coordinates, in either order.
+ * @param {number} a
+ * @param {number} b
+ * @param {number} y
+ * @param {number} height
+ */
+const boxBetween = (a, b, y, height) => ({ x: Math.min(a, b), y, width: Math.abs(a - b), height });
+
+/**
+ * Distributes the sites over the columns, from left to right, and keeps at most `maxClients` clients of each.
+ * @param {RingDiagram} diagram
+ * @param {number} maxClients
+ * @returns {RingSite[][]}
+ */
+function assignColumns(diagram, maxClients) {
+  const sites = diagram.sites.map((site) => ({ ...site, clients: (site.clients ?? []).slice(0, maxClients) }));
+  if (diagram.logColumns) return [sites];
+
+  if (sites.length === 1) {
+    const [site] = sites;
+    const half = Math.floor(site.nodes.length / 2);
+    return [[{ ...site, nodes: site.nodes.slice(0, half) }], [{ ...site, nodes: site.nodes.slice(half), clients: [] }]];
+  }
+
+  /** @type {RingSite[][]} */
+  const columns = [[], []];
+  for (const site of sites) {
+    const [first, second] = columns.map((column) => column.length + nodesOf({ sites: column }).length);
+    columns[first <= second ? 0 : 1].push(site);
+  }
+  const isMirrored = sites[0]?.name.includes("east") || sites[1]?.name.includes("west");
+  return isMirrored ? columns.toReversed() : columns;
+}
+
+/** @param {RingDiagram} diagram */
+const nodeSize = ({ logColumns }) => (logColumns ? TABLE_NODE : NODE);
+
+/**
+ * Returns the smallest height of a column.
+ * @param {RingDiagram} diagram
+ * @param {RingSite[]} sites
+ */
+function columnHeight(diagram, sites) {
+  let height = (sites.length - 1) * SITE_GAP;
+  for (const { nodes, clients } of sites) {
+    height += TITLE_HEIGHT + clients.length * TICKET.row + nodes.length * nodeSize(diagram).row;
+  }
+  return height;
+}
+
+/**
+ * Returns the height that a diagram needs, in multiples of the font size.
+ * @param {RingDiagram} diagram
+ * @param {number} [maxClients]
+ */
+export const requiredHeight = (diagram, maxClients = 1) =>
+  Math.max(TITLE_HEIGHT, ...assignColumns(diagram, maxClients).map((sites) => columnHeight(diagram, sites)));
+
+/**
+ * Returns the width that a diagram needs, and the largest that it can use.
+ * @param {RingDiagram} diagram
+ */
+function widthRange(diagram) {
+  if (diagram.logColumns) {
+    const { links, crown, cell, counter, deleted } = TABLE_WIDTHS;
+    const cells = cell * diagram.logColumns;
+    const min = links + TABLE_NODE.width + crown + cells + counter + deleted + 2 * PADDING;
+    return { min, max: min + cells };
+  }
+
+  const hasSideContent = diagram.sites.some(({ nodes, clients }) => clients?.length || nodes.some(({ log }) => log));
+  return hasSideContent ? { min: 28, max: 38 } : { min: 20, max: 26 };
+}
+
+/**
+ * Places the sites, nodes and clients. Positions depend on their numbers but not on their state, so nothing moves
+ * during playback.
+ * @param {RingDiagram} diagram
+ * @param {RingSize} size
+ * @returns {RingLayout}
+ */
+export function layoutRing(diagram, { width, height, minFontSize = FONT_SIZE.comfortable }) {
+  const widths = widthRange(diagram);
+  const largestFont = Math.min(Math.max(FONT_SIZE.max, minFontSize), width / widths.min);
+  const availableHeight = height / Math.min(minFontSize, largestFont);
+
+  let maxClients = MAX_CLIENTS_PER_SITE;
+  while (maxClients > 1 && requiredHeight(diagram, maxClients) > availableHeight) maxClients -= 1;
+
+  const required = requiredHeight(diagram, maxClients);
+  // Slightly smaller text leaves space between the rows.
+  const spaciousFont = Math.max(minFontSize, (0.88 * height) / required);
+  const em = Math.min(largestFont, spaciousFont, height / required);
+  const stretch = Math.min(MAX_STRETCH, height / (required * em));
+  const bounds = boxAround({ x: width / 2, y: height / 2 }, Math.min(width, widths.max * em), required * em * stretch);
+
+  const middle = diagram.logColumns ? bounds.x : width / 2;
+  /** @type {RingLayout} */
+  const layout = { em, bounds, middle, sites: [], nodes: new Map(), clients: new Map() };
+  const columns = measureColumns(diagram, layout);
+  for (const [index, sites] of assignColumns(diagram, maxClients).entries()) {
+    placeSites(diagram, layout, columns[index], sites, stretch);
+  }
+
+  if (diagram.sites.length === 1) {
+    // The only site spans all columns.
+    const [first] = layout.sites;
+    const panel = { ...bounds, y: first.panel.y, height: bounds.height - first.title.height };
+    layout.sites = [{ ...first, panel }];
+  }
+  return layout;
+}
+
+/**
+ * @param {RingDiagram} diagram
+ * @param {RingLayout} layout
+ * @returns {RingColumn[]}
+ */
+function measureColumns(diagram, { em, bounds, middle }) {
+  if (diagram.logColumns) {
+    return [{ outward: 1, inner: middle, outer: middle + bounds.width, port: middle + TABLE_WIDTHS.links * em }];
+  }
+
+  const spareWidth = bounds.width - widthRange(diagram).min * em;
+  const margin = 1.1 * em + 0.3 * spareWidth;
+  return [-1, 1].map((outward) => ({
+    outward,
+    inner: middle + outward * margin,
+    outer: middle + (outward * bounds.width) / 2,
+    port: middle + outward * (margin + LOCAL_LINKS_WIDTH * em),
+  }));
+}
+
+/**
+ * Adds the sites of a column to the layout. The rows of clients grow by `stretch`, and the nodes share the rest.
+ * @param {RingDiagram} diagram
+ * @param {RingLayout} layout
+ * @param {RingColumn} column
+ * @param {RingSite[]} sites
+ * @param {number} stretch
+ */
+function placeSites(diagram, layout, column, sites, stretch) {
+  const { em, bounds } = layout;
+  const clientHeight = TICKET.row * em * stretch;
+  const clientGrowth = sites.flatMap(({ clients }) => clients).length * (clientHeight - TICKET.row * em);
+  const spareHeight = bounds.height - columnHeight(diagram, sites) * em - clientGrowth;
+  const nodeHeight = nodeSize(diagram).row * em + spareHeight / Math.max(1, nodesOf({ sites }).length);
+
+  let top = bounds.y;
+  for (const site of sites) {
+    const title = boxBetween(column.port, column.outer, top, TITLE_HEIGHT * em);
+    const clientsHeight = site.clients.length * clientHeight;
+    const nodesHeight = site.nodes.length * nodeHeight;
+    const panel = boxBetween(column.inner, column.outer, top + title.height, clientsHeight + nodesHeight);
+    layout.sites.push({ site, title, panel, column });
+
+    // In a table, the logs directly follow the heading with their indexes.
+    const clientsTop = diagram.logColumns ? panel.y + nodesHeight : panel.y;
+    for (const [index, { id }] of site.clients.toSorted((a, b) => a.id - b.id).entries()) {
+      layout.clients.set(id, placeRow(column, clientsTop + index * clientHeight, clientHeight, TICKET, em));
+    }
+
+    const nodesTop = diagram.logColumns ? panel.y : panel.y + clientsHeight;
+    for (const [index, { id }] of site.nodes.entries()) {
+      const row = placeRow(column, nodesTop + index * nodeHeight, nodeHeight, nodeSize(diagram), em);
+      if (index === 0) row.top = top - (SITE_GAP * em) / 3;
+      layout.nodes.set(id, row);
+    }
+    top = panel.y + panel.height + SITE_GAP * em;
+  }
+}
+
+/**
+ * @param {RingColumn} column
+ * @param {number} top
+ * @param {number} height
+ * @param {typeof NODE} size
+ * @param {number} em
+ * @returns {RingRow}
+ */
+function placeRow(column, top, height, size, em) {
+  const { port, outer, outward } = column;
+  // The counter below a node needs more space than the crown above it.
+  const y = top + height / 2 - (size === NODE ? 0.15 * em : 0);
+  const bodyEnd = port + outward * size.width * em;
+  const padding = outward * PADDING * em;
+  return {
+    x: port,
+    y,
+    top,
+    column,
+    body: boxBetween(port, bodyEnd, y - (size.height * em) / 2, size.height * em),
+    side: boxBetween(bodyEnd + padding, outer - padding, top, height),
+  };
+}
+
+/**
+ * Returns the path between two rows. Within a column, it is an arc whose depth grows with the distance.
+ * @param {RingLayout} layout
+ * @param {RingRow} from
+ * @param {RingRow} to
+ * @returns {Curve}
+ */
+export function curveBetween({ bounds, middle }, from, to) {
+  const { inner, port } = from.column;
+  const depth = 1.3 * Math.sqrt(Math.abs(from.y - to.y) / bounds.height);
+  const x = from.column === to.column ? port + (inner - port) * depth : middle;
+  return [from, { x, y: from.y }, { x, y: to.y }, to];
+}
+
+/**
+ * Returns the path of the link between two nodes.
+ * @param {RingLayout} layout
+ * @param {number[]} link
+ */
+export const linkCurve = (layout, [a, b]) => curveBetween(layout, layout.nodes.get(a), layout.nodes.get(b));
+
+/**
+ * @param {Curve} curve
+ * @param {number} fraction
+ * @returns {Point}
+ */
+export function pointOnCurve(curve, fraction) {
+  const rest = 1 - fraction;
+  const weights = [rest ** 3, 3 * rest ** 2 * fraction, 3 * rest * fraction ** 2, fraction ** 3];
+  /** @param {keyof Point} axis */
+  const coordinate = (axis) => curve.reduce((sum, point, index) => sum + point[axis] * weights[index], 0);
+  return { x: coordinate("x"), y: coordinate("y") };
+}
+
+/**
+ * Returns the position of a link's cross or button. Links between the columns intersect at their centres.
+ * @param {RingLayout} layout
+ * @param {number[]} link
+ */
+export function linkAnchor(layout, link) {
+  const [a, b] = link.map((node) => layout.nodes.get(node)).sort((first, second) => first.x - second.x);
+  return pointOnCurve(curveBetween(layout, a, b), a.column === b.column ? 0.5 : 0.35);
+}
+
+/**
+ * Returns the link that is nearest to a point, or null if none is near.
+ * @param {RingLayout} layout
+ * @param {Point} point
+ */
+export function findLinkAt(layout, point) {
+  let nearest = null;
+  let shortest = layout.em / 2;
+  for (const link of nodePairs([...layout.nodes.keys()].sort((a, b) => a - b))) {
+    const curve = linkCurve(layout, link);
+    for (let fraction = 0; fraction <= 1; fraction += 0.02) {
+      const { x, y } = pointOnCurve(curve, fraction);
+      const distance = Math.hypot(x - point.x, y - point.y);
+      if (distance >= shortest) continue;
+
+      nearest = link;
+      shortest = distance;
+    }
+  }
+  return nearest;
+}
+
+/**
+ * Returns the line segments, as `[from, to]`, between all neighbouring nodes that are on different `sides`.
+ * @param {RingLayout} layout
+ * @param {number[][]} sides
+ * @returns {Point[][]}
+ */
+export function partitionSegments({ nodes, bounds, middle, em }, sides) {
+  const rows = [...nodes].map(([id, { top, column }]) => ({
+    top,
+    column,
+    side: sides.find((side) => side.includes(id)),
+  }));
+  const columns = [-1, 1].map((outward) => rows.filter(({ column }) => column.outward === outward));
+  const changes = columns.flatMap((column) => column.filter(({ side }, at) => at > 0 && side !== column[at - 1].side));
+  const segments = changes.map(({ top, column }) => [middle, column.outer].map((x) => ({ x, y: top })));
+  if (columns.some((column) => !column.length)) return segments;
+
+  const tops = [bounds.y + TITLE_HEIGHT * em, ...changes.map(({ top }) => top)].sort((a, b) => a - b);
+  for (const [index, top] of tops.entries()) {
+    const bottom = tops[index + 1] ?? bounds.y + bounds.height;
+    const [left, right] = columns.map((column) => column.findLast((row) => row.top <= top) ?? column[0]);
+    if (left.side !== right.side) segments.push([top, bottom].map((y) => ({ x: middle, y })));
+  }
+  return segments;
 }

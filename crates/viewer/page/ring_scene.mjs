@@ -2,12 +2,15 @@
 import { claimsOf, renderClaim } from "#viewer/captions.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
 import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
+import { indexMessages } from "#viewer/messages.mjs";
+import { indexLogs, logAt } from "#viewer/ring_logs.mjs";
 import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
-import { indexSale, isSaleMessage, isSold, saleSceneAt } from "#viewer/seat_sale.mjs";
+import { saleSceneAt } from "#viewer/sale_scene.mjs";
+import { indexSale, isSaleMessage, isSold } from "#viewer/seat_sale.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { Cluster, DoubleSale, NodeNote, RingNode, Scene, SceneIndex, Ticket } from "#viewer/types/ring.d.ts" */
+/** @import { Cluster, DoubleSale, NodeStatus, Scene, SceneIndex, Ticket } from "#viewer/types/ring.d.ts" */
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
@@ -17,11 +20,20 @@ const MIN_CONFLICT_DISPLAY_MS = 900;
 const MAX_NAMED_SEATS = 3;
 
 /**
- * Builds the lookup tables that `sceneAt` needs. Call it once per run.
+ * Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`.
+ * @param {Run} run
+ */
+export function withRingIndexes(run) {
+  run.messageIndex ??= indexMessages(run.messages);
+  run.scene ??= indexScene(run);
+  return run;
+}
+
+/**
  * @param {Run} run
  * @returns {SceneIndex}
  */
-export function indexScene(run) {
+function indexScene(run) {
   /** @param {number} node */
   const rolesOf = (node) => run.roles.filter((span) => span.node === node);
   const receipts = run.operations.filter(({ status }) => status === "ok").sort((a, b) => a.end - b.end);
@@ -49,6 +61,7 @@ export function indexScene(run) {
     // In dual-primary, the first node of a standby site takes over when the other sites stop responding.
     standby: (run.system === "dual-primary" ? run.sites.find(({ standby }) => standby)?.nodes[0] : null) ?? null,
     sides: new Map(),
+    logs: run.events ? indexLogs(run) : null,
     sale: indexSale(run, clientOf),
     // Set by `assignFeaturedSale` if the runs are a sale.
     featured: null,
@@ -192,7 +205,7 @@ function partitionAt(run, t) {
  * Returns the role, term and downtime of every node at time `t`.
  * @param {Run} run
  * @param {number} t
- * @returns {Map<number, RingNode>}
+ * @returns {Map<number, NodeStatus>}
  */
 function nodesAt(run, t) {
   return new Map(
@@ -225,7 +238,7 @@ function nodesAt(run, t) {
  * @param {Run} run
  * @param {number} t
  * @param {number[][]} sides
- * @param {Map<number, RingNode>} states
+ * @param {Map<number, NodeStatus>} states
  */
 function unavailableSides(run, t, sides, states) {
   if (!run.roles.length) return [];
@@ -278,7 +291,7 @@ export function placeholderRun(system, sites, end, note) {
     scopes: [],
     isRaft: false,
     byId: new Map(),
-    clientName: (_) => null,
+    clientName: (_) => "",
   });
 }
 
@@ -306,63 +319,53 @@ export function sceneAt(run, t, receiptMs) {
   const cluster = clusterAt(run, t);
   const unavailable = new Set(unavailableSides(run, cluster.t, cluster.sides, cluster.states).flat());
   /** @type {Scene} */
-  const scene = { ...cluster, unavailable, waiting: [], receipts: [], pair: null, tickets: [], notes: [] };
+  const scene = { ...cluster, unavailable, logs: new Map(), pair: null, tickets: [] };
   if (run.note) return { ...scene, caption: [{ text: run.note, tone: "grey" }] };
 
+  for (const node of run.nodes) scene.logs.set(node, logAt(run, node, cluster.t));
   Object.assign(scene, run.scene.featured ? saleSceneAt(scene) : operationsAt(run, cluster.t, receiptMs));
   const claims = claimsOf(scene);
   return {
     ...scene,
-    notes: [...scene.notes, ...roleNotes(scene)],
     claims,
     caption: claims.map((claim) => renderClaim(claim, run)),
   };
 }
 
 /**
- * Returns the clients that wait at time `t`, the recent receipts, and the pair of conflicting receipts, if any.
+ * Returns the pair of conflicting receipts at time `t`, if any, and each client's ticket. In order of precedence, that
+ * shows a conflict, a wait or a recent receipt.
  * @param {Run} run
  * @param {number} t
  * @param {number} receiptMs
  */
 function operationsAt({ scene }, t, receiptMs) {
-  const waiting = [];
+  /** @type {Map<number, Ticket>} */
+  const tickets = new Map();
+  const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
+  for (const operation of receipts) {
+    const { client, result } = operation;
+    // A read or a failed comparison wrote nothing.
+    const isWrite = result === "done" || result === "swapped";
+    const text = isWrite ? formatReceipt(operation) : "reply";
+    // Receipts follow each other too quickly to fade in.
+    tickets.set(client, { client, text, tone: isWrite ? "good" : "", since: -Infinity });
+  }
+
   for (const [client, operations] of scene.ofClient) {
     const open = operations[lowerBound(scene.starts.get(client), t + 1e-9) - 1];
     if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS) {
-      waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
+      tickets.set(client, { client, text: "waiting", tone: "grey", since: open.start + WAIT_THRESHOLD_MS });
     }
   }
 
-  const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
   const last = scene.conflicts.findLast(({ at }) => at <= t);
   const pair = last && t < last.at + Math.max(MIN_CONFLICT_DISPLAY_MS, receiptMs * 2) ? last : null;
-  /** @type {Ticket[]} */
-  const tickets = (pair?.operations ?? []).map((operation) => ({
-    client: operation.client,
-    text: formatReceipt(operation),
-    tone: "bad",
-    since: pair.at,
-  }));
-  return { waiting, receipts, pair, tickets };
-}
-
-/**
- * Labels the primaries and the standby of a run that has a standby, unless they already have a note.
- * @param {Scene} scene
- * @returns {NodeNote[]}
- */
-function roleNotes({ run, states, notes }) {
-  if (run.scene.standby === null) return [];
-  const labelled = run.nodes.filter(
-    (node) =>
-      (states.get(node).leaderFraction > 0 || node === run.scene.standby) && !notes.some((note) => note.node === node),
-  );
-  return labelled.map((node) => ({
-    node,
-    text: states.get(node).leaderFraction > 0 ? run.leaderLabel : "standby",
-    tone: "",
-  }));
+  for (const operation of pair?.operations ?? []) {
+    const { client } = operation;
+    tickets.set(client, { client, text: formatReceipt(operation), tone: "bad", since: pair.at });
+  }
+  return { pair, tickets: [...tickets.values()] };
 }
 
 /**

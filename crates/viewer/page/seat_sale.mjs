@@ -1,21 +1,18 @@
 // Derives the seat-sale narrative from the recorded events: which customer requests which seat, the messages involved,
-// the responses, and the owner that each server has stored.
-import { missingQuorumAt } from "#viewer/captions.mjs";
+// and the seats that are sold twice.
 import { requestIdOf } from "#viewer/decode.mjs";
 
-/** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { AppliedCommand, Claim, DoubleSale, FeaturedSale } from "#viewer/types/ring.d.ts" */
-/** @import { Sale, Scene, SceneIndex, Ticket, TonedText } from "#viewer/types/ring.d.ts" */
+/** @import { AppliedCommand, FeaturedSale, Sale, SceneIndex } from "#viewer/types/ring.d.ts" */
 
 /** Simulated time in ms after which a customer is shown as waiting. */
-const SALE_WAIT_THRESHOLD_MS = 300;
+export const SALE_WAIT_THRESHOLD_MS = 300;
 /** Message kinds that replicate commands between servers. */
 const REPLICATION_KINDS = new Set(["append_entries", "replicate", "anti_entropy", "install_snapshot"]);
 /** How long a seat stays visible after the last response about it, in ms. This does not apply to the featured seat. */
 const SEAT_LINGER_MS = 1000;
 /** Time in ms for which every system must have a stable leader before playback ends. */
-const STABLE_LEADER_MS = 600;
+export const STABLE_LEADER_MS = 600;
 
 /**
  * Builds the sale index of a run, or returns null if the run has no purchases. `clientOf` maps messages to clients.
@@ -29,25 +26,10 @@ export function indexSale(run, clientOf) {
 
   const { carried, applied, acknowledged } = traceReplication(run);
   const messages = mapRequestsToPurchases(run, purchases, clientOf);
-  /** @type {Sale["votes"]} */
-  const votes = new Map();
   for (const operation of purchases) {
     const copies = (carried.get(operation.requestId) ?? []).filter(({ message }) => message.sent <= operation.end);
     const replies = run.messages.filter(({ cause }) => cause && copies.some(({ message }) => message === cause));
     for (const message of [...copies.map((copy) => copy.message), ...replies]) messages.set(message, operation);
-
-    const localApply = applied.find(
-      ({ requestId, node }) => requestId === operation.requestId && node === operation.by,
-    );
-    const arrived = replies
-      .filter(({ to, delivery }) => to === operation.by && delivery === "delivered")
-      .map(({ end }) => end);
-    if (run.isRaft && localApply) {
-      votes.set(
-        operation,
-        [localApply.receivedAt, ...arrived].sort((a, b) => a - b),
-      );
-    }
   }
 
   const doubleSales = findDoubleSales(run, purchases, applied);
@@ -59,7 +41,12 @@ export function indexSale(run, clientOf) {
       );
     if (correction) messages.set(correction.message, resolution.winner);
   }
-  return { purchases, messages, votes, applied, doubleSales, acknowledged };
+
+  const seats = [...new Set(purchases.map(({ key }) => key))];
+  const customersBySeat = seats.map(
+    (seat) => new Set(purchases.filter(({ key }) => key === seat).map(({ client }) => client)),
+  );
+  return { purchases, messages, customersBySeat, applied, doubleSales, acknowledged };
 }
 
 /**
@@ -74,8 +61,6 @@ function traceReplication(run) {
   const last = new Map();
   /** @type {Map<string, { node: number, message: Message, t: number }[]>} */
   const carried = new Map();
-  /** @type {Map<string, number>} */
-  const receivedAt = new Map();
   /** @type {AppliedCommand[]} */
   const applied = [];
   /** @type {Map<string, number>} */
@@ -86,7 +71,6 @@ function traceReplication(run) {
    * @param {number} t
    */
   const recordReceipt = (node, requestId, t) => {
-    receivedAt.set(`${node} ${requestId}`, t);
     const message = last.get(node);
     if (!message) return;
     if (!carried.has(requestId)) carried.set(requestId, []);
@@ -109,13 +93,7 @@ function traceReplication(run) {
     } else if (name === "apply") {
       const requestId = requestIdOf(events, i, "request_id");
       if (!run.isRaft) recordReceipt(node, requestId, t);
-      applied.push({
-        node,
-        t,
-        requestId,
-        receivedAt: receivedAt.get(`${node} ${requestId}`) ?? t,
-        key: run.byRequestId.get(requestId)?.key ?? null,
-      });
+      applied.push({ node, t, requestId });
     }
   }
   return { carried, applied, acknowledged };
@@ -180,17 +158,15 @@ function findDoubleSales(run, purchases, applied) {
 }
 
 /**
- * Returns the purchase that owns a seat in a node's store at time `t`, or null.
+ * Returns the times at which a purchase of a seat is overwritten, or deleted from a log.
  * @param {Run} run
- * @param {number} node
  * @param {number} key
- * @param {number} t
  */
-function ownerAt(run, node, key, t) {
-  const writes = run.scene.sale.applied.filter((entry) => entry.node === node && entry.key === key && entry.t <= t);
-  // In a system with a replicated log, the first purchase of a seat wins. In other systems, the last write received
-  // wins.
-  return run.byRequestId.get((run.isRaft ? writes[0] : writes.at(-1))?.requestId) ?? null;
+function resolutionTimes({ scene: { sale, logs } }, key) {
+  const resolution = sale.doubleSales.find((doubleSale) => doubleSale.key === key)?.resolution;
+  const deletions = logs.deletions.filter(({ operation }) => operation?.key === key);
+  const events = resolution ? [resolution, ...deletions] : deletions;
+  return [...new Set(events.map(({ t }) => t))];
 }
 
 /**
@@ -214,11 +190,7 @@ function chooseFeaturedSale(runs, seat) {
   // One earlier sale shows normal operation.
   const before = purchases.findLast((purchase) => purchase.key !== key && purchase.start < seatPurchases[0].start);
   const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
-  const resolutions = runs.flatMap(({ scene }) =>
-    scene.sale.doubleSales
-      .filter((purchase) => purchase.key === key && purchase.resolution)
-      .map((purchase) => purchase.resolution.t),
-  );
+  const resolutions = runs.flatMap((run) => resolutionTimes(run, key));
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
 
   /**
@@ -247,26 +219,6 @@ function chooseFeaturedSale(runs, seat) {
     until: Math.min(end, stableAt + STABLE_LEADER_MS),
     intervals: [...intervals, ...resolutions.map((t) => ({ from: t, until: t }))],
   };
-}
-
-/**
- * Chooses up to `max` of a site's clients to draw. Clients that bought the featured seat are preferred, followed by the
- * clients that requested that seat earliest.
- * @param {Run} run
- * @param {Site} site
- * @param {number} max
- */
-export function visibleClients({ scene }, { clients }, max) {
-  if (!scene?.featured || clients.length <= max) return clients;
-  const { purchases: seatPurchases } = scene.featured;
-  /** @param {number} client */
-  const rank = (client) => {
-    const purchases = seatPurchases.filter((purchase) => purchase.client === client);
-    return purchases.some(isSold) ? -1 : Math.min(Number.MAX_VALUE, ...purchases.map(({ start }) => start));
-  };
-  const ranks = new Map(clients.map((client) => [client, rank(client)]));
-  const chosen = new Set([...clients].sort((a, b) => ranks.get(a) - ranks.get(b)).slice(0, max));
-  return clients.filter((client) => chosen.has(client));
 }
 
 /**
@@ -318,7 +270,7 @@ const isSeatShown = (featured, key, t) => key === featured.key || t < featured.f
  * @param {SceneIndex} index
  * @param {number} t
  */
-function shownPurchasesAt({ sale, featured }, t) {
+export function shownPurchasesAt({ sale, featured }, t) {
   const last = sale.purchases.findLast(({ start, key }) => start <= t && isSeatShown(featured, key, start));
   const started = sale.purchases.filter(({ key, start }) => key === last?.key && start <= t);
   return last?.key === featured.key || started.some(({ end }) => t < end + SEAT_LINGER_MS) ? started : [];
@@ -342,127 +294,4 @@ export function carriesReceipt(sale, message) {
 export function isSaleMessage({ sale, featured }, message) {
   const purchase = sale.messages.get(message);
   return purchase !== undefined && isSeatShown(featured, purchase.key, purchase.start);
-}
-
-/**
- * Returns the sale's part of a scene: its claims, each customer's ticket, and a note for each leader.
- * @param {Scene} scene
- * @returns {Partial<Scene>}
- */
-export function saleSceneAt(scene) {
-  const { run, t, states } = scene;
-  const { sale } = run.scene;
-  const customers = shownPurchasesAt(run.scene, t);
-  const [firstPurchase] = customers;
-  if (!firstPurchase) return {};
-
-  const leaders = run.nodes.filter((node) => states.get(node).leaderFraction > 0);
-  const doubleSale = sale.doubleSales.find(({ key, at }) => key === firstPurchase.key && at <= t);
-  const isResolved = doubleSale?.resolution && doubleSale.resolution.t <= t;
-
-  // A customer who owns the seat keeps the receipt when requesting it again.
-  const latest = new Map(customers.map((purchase) => [purchase.client, purchase]));
-  for (const purchase of customers) if (isSold(purchase) && purchase.end <= t) latest.set(purchase.client, purchase);
-  const tickets = [...latest.values()].map((purchase) => ({
-    client: purchase.client,
-    ...ticketOf(purchase, t, doubleSale, isResolved),
-  }));
-
-  const notes = leaders
-    .map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) }))
-    .filter(({ text }) => text);
-  // Only different owners are a conflict. A count of acknowledgements is not.
-  const differ = new Set(leaders.map((node) => ownerAt(run, node, firstPurchase.key, t)).filter(Boolean)).size > 1;
-  return {
-    saleClaims: seatClaims(scene, customers, doubleSale),
-    tickets,
-    notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })),
-    pair: isResolved ? null : (doubleSale ?? null),
-  };
-}
-
-/**
- * Returns the claims about a seat, given its `purchases` so far: who holds a receipt, and what happened last.
- * @param {Scene} scene
- * @param {Operation[]} purchases
- * @param {DoubleSale | undefined} doubleSale
- * @returns {Claim[]}
- */
-function seatClaims(scene, purchases, doubleSale) {
-  const { run, t } = scene;
-  const sold = purchases.filter((purchase) => isSold(purchase) && purchase.end <= t).sort((a, b) => a.end - b.end);
-  const { winner, t: resolvedAt } = doubleSale?.resolution ?? {};
-  if (resolvedAt <= t && sold.includes(winner)) {
-    return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
-  }
-  if (doubleSale) return [{ kind: "oversold", purchases: sold }];
-
-  const { key, until } = run.scene.featured;
-  const isOver = purchases[0].key === key && t >= until - STABLE_LEADER_MS && purchases.every(({ end }) => end <= t);
-  if (isOver && sold.length) return [{ kind: "sold_once", purchase: sold[0] }];
-
-  /** @type {Claim[]} */
-  const receipts = sold.map((purchase) => ({ kind: "receipt", purchase }));
-  /** @param {Operation} operation */
-  const lastChange = ({ start, end }) => [end, start + SALE_WAIT_THRESHOLD_MS, start].find((at) => at <= t);
-  const purchase = purchases.reduce((a, b) => (lastChange(b) >= lastChange(a) ? b : a));
-  if (t < purchase.end) {
-    if (lastChange(purchase) === purchase.start) return [...receipts, { kind: "wants", purchase }];
-    return [
-      ...receipts,
-      { kind: "waits", purchase, quorum: missingQuorumAt(scene, run.sites[run.siteOfClient.get(purchase.client)]) },
-    ];
-  }
-  if (purchase.result === "mismatch") return [{ kind: "taken", purchase }];
-  return sold[0]?.client === purchase.client ? receipts : [...receipts, { kind: "no_receipt", purchase }];
-}
-
-/**
- * @param {Operation} purchase
- * @param {number} t
- * @param {DoubleSale | undefined} doubleSale
- * @param {boolean} isResolved
- * @returns {Omit<Ticket, "client">}
- */
-function ticketOf(purchase, t, doubleSale, isResolved) {
-  const { seat, start, end, result } = purchase;
-  if (t < end) return { text: `${seat}?`, tone: t - start > SALE_WAIT_THRESHOLD_MS ? "grey" : "", since: start };
-  if (isSold(purchase)) {
-    const isVoid = Boolean(isResolved) && purchase !== doubleSale.resolution.winner;
-    return {
-      text: seat,
-      tone: isVoid || (doubleSale && !isResolved) ? "bad" : "good",
-      since: isVoid ? doubleSale.resolution.t : end,
-      isVoid,
-    };
-  }
-  // Without a response the result is unknown: the purchase may still have been applied.
-  return { text: result === "mismatch" ? "taken" : "no reply", tone: "grey", since: end };
-}
-
-/**
- * Returns the note shown beside a leader. While a sale is being replicated, the note shows the number of
- * acknowledgements. Otherwise, it shows the seat's owner.
- * @param {Run} run
- * @param {number} node
- * @param {Operation} operation
- * @param {number} t
- * @returns {TonedText}
- */
-function leaderNote(run, node, { key, seat }, t) {
-  const { votes } = run.scene.sale;
-  const open = [...votes].find(
-    ([purchase, [first]]) =>
-      purchase.key === key && purchase.by === node && isSold(purchase) && first <= t && t < purchase.end,
-  );
-  if (open) {
-    const quorum = Math.floor(run.nodes.length / 2) + 1;
-    const acks = Math.min(quorum, open[1].filter((at) => at <= t).length);
-    return {
-      text: `${acks} of ${run.nodes.length}${acks === quorum ? " \u2713" : ""}`,
-      tone: acks === quorum ? "good" : "",
-    };
-  }
-  const owner = ownerAt(run, node, key, t);
-  return { text: owner && `${seat}: ${owner.clientName}`, tone: "" };
 }

@@ -3,17 +3,22 @@
 import {
   capitalizeSentence,
   formatCheckName,
+  formatClientOperation,
   formatCount,
   formatList,
-  formatOperation,
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
+import { summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
+import { isSold, SALE_WAIT_THRESHOLD_MS } from "#viewer/seat_sale.mjs";
 
 /** @import { Certificate, Violation } from "#viewer/types/data.d.ts" */
 /** @import { Fault, MinorityOutage, Operation, Run, Stall } from "#viewer/types/model.d.ts" */
 /** @import { TourStop } from "#viewer/types/timeline.d.ts" */
+
+/** The largest number of purchases at which the tour of a sale stops. */
+const MAX_PURCHASE_STOPS = 4;
 
 /**
  * Returns the stops of the tour.
@@ -21,9 +26,24 @@ import { certificateTime } from "#viewer/run_model.mjs";
  * @returns {TourStop[]}
  */
 export function buildTour(runs) {
-  const unsafeRun = runs.find((run) => run.safetyViolations.length);
   const fault = mainFault(runs);
-  /** @type {(Omit<TourStop, "number"> | null | undefined)[]} */
+  const stops = runs[0].scene?.featured ? saleStops(runs, fault) : checkerStops(runs, fault);
+  return stops.map((stop, index) => ({
+    ...stop,
+    operations: stop.operations ?? [],
+    nodes: stop.nodes ?? [],
+    number: index + 1,
+  }));
+}
+
+/**
+ * Returns the stops that explain the results of the checks.
+ * @param {Run[]} runs
+ * @param {Fault | null} fault
+ * @returns {Omit<TourStop, "number">[]}
+ */
+function checkerStops(runs, fault) {
+  const unsafeRun = runs.find((run) => run.safetyViolations.length);
   const stops = [
     fault && faultStop(runs, fault),
     ...runs.map(splitBrainStop),
@@ -34,9 +54,78 @@ export function buildTour(runs) {
     ...runs.map((run) => (run === unsafeRun ? null : electionStop(run, fault))),
     fault && recoveryStop(runs, fault),
   ];
-  return stops
-    .filter(Boolean)
-    .map((stop, index) => ({ ...stop, operations: stop.operations ?? [], nodes: stop.nodes ?? [], number: index + 1 }));
+  return stops.filter(Boolean);
+}
+
+/**
+ * Returns the stops that follow the featured seat of a sale, in time order.
+ * @param {Run[]} runs
+ * @param {Fault | null} fault
+ */
+function saleStops(runs, fault) {
+  const { purchases, until } = runs[0].scene.featured;
+  const soldFirst = [...purchases.filter(isSold), ...purchases];
+  const ids = [...new Set(soldFirst.map(({ id }) => id))].slice(0, MAX_PURCHASE_STOPS);
+
+  /** @type {(Omit<TourStop, "number"> | null)[]} */
+  const stops = [
+    fault && faultStop(runs, fault),
+    ...ids.map((id) => purchaseStop(runs, id)),
+    concurrentLeadersStop(runs),
+    { title: "The outcome", text: summarizeRuns("", runs), system: null, ...windowOf(until, purchases) },
+  ];
+  return stops.filter(Boolean).sort((a, b) => a.t - b.t);
+}
+
+/**
+ * Returns the stop at which every system has answered a purchase, or has kept its customer waiting.
+ * @param {Run[]} allRuns
+ * @param {number} id
+ * @returns {Omit<TourStop, "number">}
+ */
+function purchaseStop(allRuns, id) {
+  const runs = allRuns.filter(({ byId }) => byId.has(id));
+  const purchases = runs.map(({ byId }) => byId.get(id));
+  const t = Math.max(
+    ...purchases.map(({ status, start, end }) => (status === "ok" ? end : start + SALE_WAIT_THRESHOLD_MS)),
+  );
+
+  const [{ clientName, seat }] = purchases;
+  const results = purchases.map(
+    (purchase, at) => `${systemTitle(runs[at])} gives ${isSold(purchase) ? "a" : "no"} receipt.`,
+  );
+  return {
+    title: `${clientName} wants ${seat}`,
+    text: `${clientName} asks for seat ${seat}. ${results.join(" ")}`,
+    system: null,
+    operations: [id],
+    ...windowOf(t, purchases),
+  };
+}
+
+/**
+ * Returns the stop at which the last of the systems first has several leaders, or null if none ever has.
+ * @param {Run[]} runs
+ * @returns {Omit<TourStop, "number"> | null}
+ */
+function concurrentLeadersStop(runs) {
+  const starts = runs.flatMap(({ overlaps }) => overlaps.slice(0, 1)).map(({ from }) => from);
+  if (!starts.length) return null;
+
+  const t = Math.max(...starts);
+  const sentences = runs.flatMap((run) => {
+    const overlap = run.overlaps.find(({ from, until }) => from <= t && t < until);
+    return overlap
+      ? [`${systemTitle(run)}: ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel}.`]
+      : [];
+  });
+  return {
+    title: "More than one leader",
+    text: sentences.join(" "),
+    system: null,
+    t,
+    ...withMargin(Math.min(...starts), t),
+  };
 }
 
 /**
@@ -96,7 +185,7 @@ function splitBrainStop(run) {
     title: overlap.nodes.length === 2 ? "Two leaders" : `${overlap.nodes.length} leaders`,
     text:
       `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)} ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel} for ` +
-      "overlapping keys (split-brain). A red bar joins their role bars.",
+      "overlapping keys (split-brain). In the timeline, a red bar joins them.",
     system: run.index,
     t: overlap.from,
     ...withMargin(overlap.from, overlap.until, 0.15),
@@ -119,7 +208,7 @@ function conflictStop(run) {
   const split = check === "split_brain";
   return {
     title: split ? "Conflicting operations" : `The violation: ${formatCheckName(check)}`,
-    text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
+    text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements." : ""}`,
     system: run.index,
     ...windowOf(certificateTime(run, certificate), operations),
     operations: certificate.operations ?? [],
@@ -179,7 +268,7 @@ function lostWriteStop(run) {
 function stallStop(run, { from, until, nodes, sentence }) {
   return {
     title: `${run.system} is unavailable`,
-    text: `${sentence}. An ochre bar joins these nodes.`,
+    text: `${sentence}. In the timeline, an ochre bar joins these nodes.`,
     system: run.index,
     t: from,
     ...withMargin(from, until, 0.1),
@@ -198,15 +287,17 @@ function minorityOutageStop(run, runs) {
   if (!outage) return null;
   const first = outage.operations[0];
   const example = first
-    ? ` For example, #${first.id}, ${formatOperation(first)} of ${first.clientName}: ${formatResult(run, first)}.`
+    ? ` For example, #${first.id}, ${formatClientOperation(first)}: ${formatResult(run, first)}.`
     : "";
   const { fault } = outage;
+  const until = Math.min(fault.until, fault.from + 2600);
   return {
     title: `Why ${runs.filter(({ isRaft }) => isRaft).length > 1 ? run.system : "Raft"} was unavailable`,
     text: `${explainMinorityOutage(run, outage)}${example}`,
     system: run.index,
-    t: first?.start ?? fault.from,
-    ...withMargin(fault.from, Math.min(fault.until, fault.from + 2600), 0.1),
+    // By then, the ring diagram shows that the clients wait.
+    t: (fault.from + until) / 2,
+    ...withMargin(fault.from, until, 0.1),
     operations: outage.operations.map(({ id }) => id),
     nodes: outage.minority,
   };
@@ -241,7 +332,7 @@ function electionStop(run, fault) {
     title: run.index === 0 && run.isRaft ? "Leader change" : `Leader change in ${run.system}`,
     text:
       `${run.system}: at ${formatSeconds(change.from)} ${run.name(change.node)} becomes leader in term ${change.term}${run.isRaft ? ", elected by a majority" : ""}. ` +
-      "The colour of a role bar shows the term.",
+      "In the timeline, the colour of a role bar shows the term.",
     system: run.index,
     t: change.from,
     ...withMargin(change.from - 400, change.from + 200),

@@ -29,7 +29,7 @@ pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 pub const RAFT_CSS: &str = include_str!("../page/raft.css");
 
 /// The viewer's JavaScript modules as (file name, source) pairs. Other pages reuse some of them.
-pub const SCRIPT_MODULES: [(&str, &str); 32] = [
+pub const SCRIPT_MODULES: [(&str, &str); 40] = [
     ("captions.mjs", include_str!("../page/captions.mjs")),
     ("certificate.mjs", include_str!("../page/certificate.mjs")),
     ("charts.mjs", include_str!("../page/charts.mjs")),
@@ -52,10 +52,18 @@ pub const SCRIPT_MODULES: [(&str, &str); 32] = [
     ("raft_steps.mjs", include_str!("../page/raft_steps.mjs")),
     ("raft_view.mjs", include_str!("../page/raft_view.mjs")),
     ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
+    ("ring_logs.mjs", include_str!("../page/ring_logs.mjs")),
+    ("ring_messages.mjs", include_str!("../page/ring_messages.mjs")),
+    ("ring_node_painter.mjs", include_str!("../page/ring_node_painter.mjs")),
     ("ring_painter.mjs", include_str!("../page/ring_painter.mjs")),
+    ("ring_picture.mjs", include_str!("../page/ring_picture.mjs")),
     ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),
+    ("ring_shapes.mjs", include_str!("../page/ring_shapes.mjs")),
+    ("ring_view.mjs", include_str!("../page/ring_view.mjs")),
     ("run_model.mjs", include_str!("../page/run_model.mjs")),
+    ("sale_scene.mjs", include_str!("../page/sale_scene.mjs")),
     ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),
+    ("svg_tree.mjs", include_str!("../page/svg_tree.mjs")),
     ("tables.mjs", include_str!("../page/tables.mjs")),
     ("timeline.mjs", include_str!("../page/timeline.mjs")),
     ("timeline_layout.mjs", include_str!("../page/timeline_layout.mjs")),

@@ -85,6 +85,21 @@ fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
 }
 
 #[test]
+fn each_cell_of_the_partitions_names_its_groups_and_leaders() {
+    let dir = TestDir::new();
+    dir.run("partitions --nodes 2 --html page.html");
+    let page = dir.read("page.html");
+
+    for label in [
+        "raft. Group of 2: leader n1 serves, node n2 serves.",
+        "raft. Group of 1: leader n1 waits. Group of 1: node n2 waits.",
+        "dual-primary. Group of 1: leader n1 serves. Group of 1: leader n2 serves. split-brain",
+    ] {
+        assert!(page.contains(&format!("aria-label=\"{label}\"")), "{label}: {page}");
+    }
+}
+
+#[test]
 fn expect_violation_inverts_exit_code() {
     let dir = TestDir::new();
     assert_transcript(&dir, "sweep-expect");

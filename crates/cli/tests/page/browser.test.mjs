@@ -77,6 +77,43 @@ test("the tour visits the partition, the split-brain, the conflict, the lost wri
   await context.close();
 });
 
+test("on a projector, each tour stop keeps both rings in view", async () => {
+  const { page, context } = await openSplitBrain({ viewport: { width: 1280, height: 720 } });
+  for (const stop of await page.locator("#stops button").allTextContents()) {
+    await page.keyboard.press("n");
+    await waitForRedraw(page);
+
+    const { from, until } = await visibleArea(page, "raft");
+    const { y, height } = await page.locator(".rings").boundingBox();
+    assert.ok(y >= from && y + height <= until, stop);
+    assert.ok(Number(await page.locator(".ring svg > g").first().getAttribute("font-size")) >= 16, stop);
+  }
+  await context.close();
+});
+
+test("a comparison shows its outcome only on request or at the end", async () => {
+  const reveals = [(page) => page.getByText("Show the outcome").click(), (page) => page.locator("#time").fill("14000")];
+  for (const reveal of reveals) {
+    const { page, context } = await openFile(browser, pagePath("seat-14c"), { reducedMotion: "reduce" });
+    assert.doesNotMatch(await page.locator("#opening").innerText(), /twice/);
+    assert.ok((await page.locator(".top").boundingBox()).y >= page.viewportSize().height);
+
+    await reveal(page);
+    assert.match(await page.locator(".headline").innerText(), /Dual-primary sold seat 14C twice/);
+    await context.close();
+  }
+});
+
+test("captions are announced only while playback is paused", async () => {
+  const { page, context } = await openSplitBrain({ hash: "#t=1" });
+  for (const politeness of ["off", "polite"]) {
+    await page.click("#play");
+    await waitForRedraw(page);
+    assert.equal(await page.locator(`.caption[aria-live=${politeness}]`).count(), 2);
+  }
+  await context.close();
+});
+
 test("hovering shows a cursor in both panes and describes the item under the pointer", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=8.5&zoom=8.36-8.77" });
   const before = await pixels(page, 1);
@@ -244,6 +281,7 @@ test("the viewer fits a narrow screen and prints", async () => {
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 420);
   await page.emulateMedia({ media: "print" });
   assert.equal(await page.locator(".scrubber").isVisible(), false);
+  assert.equal(await page.locator(".ring svg:visible").count(), 2);
   // The browser renders no frame between `beforeprint` and printing. The event handler must therefore draw the
   // timelines and open the tables synchronously.
   const inked = await page.evaluate(() => {
@@ -293,7 +331,7 @@ const recordCanvasText = (page) =>
     };
   });
 
-test("on a narrow screen, each tour stop shows its pane and its text", async () => {
+test("on a narrow screen, each tour stop shows its ring and its text", async () => {
   for (const colorScheme of ["light", "dark"]) {
     const { page, context } = await openSplitBrain({ viewport: { width: 390, height: 844 }, colorScheme });
     const systems = ["dual-primary", "dual-primary", "dual-primary", "raft"];
@@ -301,12 +339,11 @@ test("on a narrow screen, each tour stop shows its pane and its text", async () 
       await page.keyboard.press(String(index + 2));
       await waitForRedraw(page);
       assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
-      const { from, until: bottom, top } = await visibleArea(page, system);
+      const { from, until } = await visibleArea(page, system);
+      const ring = await page.locator(`.ring[data-system="${system}"]`).boundingBox();
       assert.ok(from > 60, `the tour ends at ${from}`);
       assert.ok(from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(top >= from, `${system}'s timeline starts at ${top}, below ${from}`);
-      assert.ok(top < from + 80, `${system}'s timeline starts at ${top}, below ${from}`);
-      assert.ok(bottom - top > 300, `${system}'s timeline starts at ${top}, below ${from}`);
+      assert.ok(ring.y >= from && ring.y + ring.height <= until, `${system}'s ring starts at ${ring.y}`);
       const current = await page.locator('#stops [aria-current="step"]').boundingBox();
       assert.ok(current.x >= 0, "the stop's number is visible");
       assert.ok(current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");

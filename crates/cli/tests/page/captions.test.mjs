@@ -1,14 +1,15 @@
-// Checks every caption at every state change of every shipped scenario. The oracle replays the raw events and shares
-// no code with the captions, apart from the decoder.
+// Checks every caption at every state change of every shipped scenario, and the drawn logs. The oracle replays the raw
+// events and shares no code with the viewer, apart from the decoder.
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
 import { decodeEvents, decodeOperations } from "#viewer/decode.mjs";
-import { withRingIndexes } from "#viewer/overview.mjs";
-import { sceneAt } from "#viewer/ring_scene.mjs";
+import { frameAt } from "#viewer/ring_picture.mjs";
+import { sceneAt, withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
+import { checkDrawnLogs, LogOracle } from "./log_oracle.mjs";
 import { readPageData } from "./pages.mjs";
 
 /** @import { Claim, ClaimKind } from "#viewer/types/ring.d.ts" */
@@ -18,7 +19,11 @@ const namesIn = (directory) =>
     .readdirSync(path.resolve(import.meta.dirname, directory))
     .filter((name) => name.endsWith(".toml"))
     .map((name) => name.replace(".toml", ""));
-const SCENARIOS = [...namesIn("../../../../sims"), ...namesIn("sale_faults").map((name) => `sale-${name}`)];
+const SCENARIOS = [
+  ...namesIn("../../../../sims"),
+  ...namesIn("sale_faults").map((name) => `sale-${name}`),
+  "sale-three-sites",
+];
 
 /** The state of a run according to its events. */
 class Oracle {
@@ -39,12 +44,14 @@ class Oracle {
     this.paused = new Set();
     this.faults = new Set();
     this.voterSets = [];
+    this.logs = new LogOracle(this.events, this.nodes);
   }
 
-  /** Returns the times at which anything but a message or a log changes, and the times just before and after them. */
+  /** Returns the times at which the cluster or a sale changes, and the times just before them. */
   changeTimes() {
     const { events } = this;
-    const kinds = ["role", "crash", "start", "pause", "resume", "fault_start", "fault_end", "members"];
+    const kinds = ["role", "crash", "start", "pause", "resume", "fault_start", "fault_end", "members", "truncate"];
+    if (this.page.scenario.sale) kinds.push("append", "commit", "apply");
     const changes = [
       ...events.t.filter((_, i) => kinds.includes(events.name(i))),
       ...this.page.faults.flatMap(({ flaps }) => flaps.map(([ns]) => ns / 1e6)),
@@ -69,6 +76,7 @@ class Oracle {
   }
 
   apply(i) {
+    this.logs.apply(i);
     const name = this.events.name(i);
     const node = this.events.host[i];
     const t = this.events.t[i];
@@ -250,7 +258,17 @@ const IS_TRUE = {
   sold_once: (oracle, { purchase }) => isSame([purchase.id], oracle.receiptsFor(purchase.key)),
   oversold: (oracle, { purchases }) =>
     purchases.length > 1 && isSame(idsOf(purchases), oracle.receiptsFor(purchases[0].key)),
-  overwritten: (oracle, { winner, losers }) =>
+  minority_entry: (oracle, { purchase, votes, voters }) =>
+    !oracle.isSold(purchase) && oracle.logs.holders(purchase).length === votes && votes * 2 <= voters,
+  deleted_entry: (oracle, { purchase, nodes }) =>
+    !oracle.isSold(purchase) &&
+    !oracle.logs.holders(purchase).length &&
+    nodes.every((node) =>
+      oracle.logs.nodes.get(node).deleted.some(({ requestId }) => requestId === purchase.requestId),
+    ),
+  concurrent_leaders: (oracle, { nodes }) => nodes.length > 1 && isSame(nodes, nodesOf(oracle.leaders)),
+  overwritten: (oracle, { winner, losers, isLaterWrite }) =>
+    isLaterWrite === losers.every((loser) => oracle.logs.writeOrder(loser) < oracle.logs.writeOrder(winner)) &&
     losers.length > 0 &&
     isSame(idsOf([winner, ...losers]), oracle.receiptsFor(winner.key)) &&
     oracle.operations.findLast(({ op, key, status }) => op === "get" && key === winner.key && status === "ok").found ===
@@ -295,21 +313,27 @@ function checkDeniedWrites(oracle, deniedSince, claims, context) {
   return new Map(sites.map((name) => [name, deniedSince.get(name) ?? oracle.t]));
 }
 
+/** Long logs are slow to compare, so outside a sale they are checked at only one in this many times. */
+const LOG_CHECK_INTERVAL = 50;
+
 const checkedKinds = new Set();
 
 for (const name of SCENARIOS) {
-  test(`every caption of ${name} is true`, () => {
+  test(`the captions and drawn logs of ${name} are true`, () => {
     const page = readPageData(`captions/${name}`);
     const runs = page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
     assignFeaturedSale(runs);
     for (const run of runs) {
       const oracle = new Oracle(page, page.systems[run.index]);
       let deniedSince = new Map();
-      for (const t of oracle.changeTimes()) {
+      for (const [step, t] of oracle.changeTimes().entries()) {
         oracle.advanceTo(t);
         const { caption, claims } = sceneAt(run, t, 40);
         const context = `${run.system} at ${t} ms: ${caption.map(({ text }) => text).join(" ")}`;
         checkText(oracle, caption, context);
+        if (run.scene.featured || step % LOG_CHECK_INTERVAL === 0) {
+          checkDrawnLogs(oracle.logs, run, frameAt(run, t, { speed: 0 }).diagram, context);
+        }
         for (const claim of claims) {
           assert.ok(isTrue(oracle, claim), `${claim.kind} is false for ${context}`);
           checkedKinds.add(claim.kind);

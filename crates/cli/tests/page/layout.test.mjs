@@ -52,29 +52,6 @@ async function assertShareScreen(page, ...locators) {
   assert.deepEqual(overlappingPairs(boxes), []);
 }
 
-/** Runs in the page. Makes each canvas keep the boxes of the texts of its latest frame in `labels`. */
-function recordCanvasLabels() {
-  const prototype = /** @type {CanvasRenderingContext2D & { canvas: { labels: Map<string, object> } }} */ (
-    CanvasRenderingContext2D.prototype
-  );
-  const { clearRect, fillText } = prototype;
-  prototype.clearRect = function (...area) {
-    this.canvas.labels = new Map();
-    clearRect.apply(this, area);
-  };
-  prototype.fillText = function (text, x, y, maxWidth) {
-    const {
-      actualBoundingBoxLeft: left,
-      actualBoundingBoxAscent: ascent,
-      actualBoundingBoxDescent: descent,
-      width,
-    } = this.measureText(text);
-    // A leader's name is painted twice, in two colours.
-    this.canvas.labels.set(`${text} ${x} ${y}`, { text, x: x - left, y: y - ascent, width, height: ascent + descent });
-    fillText.call(this, text, x, y, maxWidth);
-  };
-}
-
 /** Seeks to each time, and asserts that the labels of the rings are whole and clear of each other and of the nodes. */
 async function assertRingsAreReadable(page, times) {
   for (const ms of times) {
@@ -83,7 +60,11 @@ async function assertRingsAreReadable(page, times) {
     const rings = await page.locator(".ground").evaluateAll((all) =>
       all.map((ground) => ({
         area: { width: ground.clientWidth, height: ground.clientHeight },
-        labels: [...ground.querySelector("canvas").labels.values()],
+        labels: [...ground.querySelectorAll("text")].map((label) => {
+          const { x, y, width, height } = label.getBBox();
+          // The box includes the space between lines.
+          return { text: label.textContent, x, y: y + height * 0.1, width, height: height * 0.8 };
+        }),
         nodes: [...ground.querySelectorAll('[title^="node "]')].map((node) => ({
           text: node.title,
           x: node.offsetLeft,
@@ -101,7 +82,7 @@ async function assertRingsAreReadable(page, times) {
       ],
     );
     for (const { area, labels, nodes } of rings) {
-      const outsideNodes = labels.filter(({ text }) => !/^(n|term (\d+–)?)\d+$/.test(text));
+      const outsideNodes = labels.filter(({ text }) => !/^(n\d+|term \d+|primary|standby|crashed)$/.test(text));
       const defects = [
         ...overlappingPairs(labels),
         ...overlappingPairs([...outsideNodes, ...nodes]),
@@ -122,7 +103,6 @@ for (const screen of Object.keys(SCREENS)) {
   testWithEngine("wasm", `the first screen and a fork are readable on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen);
     await page.waitForSelector("#crash-leader:enabled");
-    await page.evaluate(recordCanvasLabels);
     const parts = page.locator(".headline, .ring > *, .player > *");
     await saveScreenshot(page, "first-screen");
     await assertShareScreen(page, parts);
@@ -239,7 +219,6 @@ testWithEngine("wasm", "the sale of a class with long names is readable on a pho
     .replace(/clients = \[.*/, `clients = ${JSON.stringify(names)}`);
   const page = await open(t, engine, "phone", await encodeShareLink({ toml, seed: 7 }, ["dual-primary", "raft"]));
   await page.waitForSelector("#crash-leader:enabled");
-  await page.evaluate(recordCanvasLabels);
   await assertRingsAreReadable(page, [18_000, 9600]);
   assert.match(await page.locator(".caption").first().textContent(), /Anastasia-Marie/);
   await saveScreenshot(page, "long-names");

@@ -14,7 +14,7 @@ const SENTENCE =
 
 const fixture = setUpPlayground();
 
-const VERDICT = "Raft sold no seat twice. Dual-primary sold seats 14C and 14D twice.";
+const VERDICT = "Raft sold no seat twice. Dual-primary sold seat 14C twice.";
 
 const waitUntilIdle = (page) => waitUntil(page, () => !("busy" in document.documentElement.dataset), null, 120_000);
 
@@ -55,7 +55,7 @@ const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeo
 /** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
 async function assertFitsScreen(page, viewport, below) {
   const boxes = await page
-    .locator(".ground canvas")
+    .locator(".ground svg")
     .evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
   const [first, second] = boxes;
   assert.equal(boxes.length, 2);
@@ -77,6 +77,7 @@ async function assertFitsScreen(page, viewport, below) {
 
 /** Asserts the headline and the captions before and during the partition. */
 async function assertPartitionCaptions(page) {
+  await page.getByText("Show the outcome").click();
   assert.match(await page.locator(".headline").textContent(), SENTENCE);
   await seek(page, 5900);
   assert.equal(await caption(page, "raft"), "n1 is the leader (term 1).");
@@ -89,25 +90,8 @@ async function assertPartitionCaptions(page) {
   assert.match(await caption(page, "dual-primary"), /^Conflicting acknowledgements: k\d/);
 }
 
-/** Counts the pixels of a ring that have the colour of the CSS custom property `colour`. */
-const countPixels = (page, system, colour) =>
-  page.evaluate(
-    ([name, property]) => {
-      /** @type {HTMLCanvasElement} */
-      const canvas = document.querySelector(`.ring[data-system="${name}"] canvas`);
-      const probe = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d");
-      probe.fillStyle = getComputedStyle(document.body).getPropertyValue(property).trim();
-      probe.fillRect(0, 0, 1, 1);
-      const [r, g, b] = probe.getImageData(0, 0, 1, 1).data;
-      const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
-      let count = 0;
-      for (let i = 0; i < data.length; i += 4) {
-        if (data[i] === r && data[i + 1] === g && data[i + 2] === b && data[i + 3] === 255) count += 1;
-      }
-      return count;
-    },
-    [system, colour],
-  );
+/** Counts the shapes of a ring that match a selector. */
+const countShapes = (page, system, selector) => page.locator(`.ring[data-system="${system}"] svg ${selector}`).count();
 
 for (const viewport of SCREENS) {
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
@@ -119,14 +103,12 @@ for (const viewport of SCREENS) {
       });
       await assertFitsScreen(page, viewport, ".top");
       await assertPartitionCaptions(page);
-      // The canvas changes too: west turns grey under Raft and gains a crown under dual-primary.
+      // The picture changes too: the west is grey under Raft, and dual-primary has a second leader.
+      assert.equal(await countShapes(page, "raft", '[fill="var(--line)"]'), 1);
+      assert.equal(await countShapes(page, "dual-primary", "[data-role=leader]"), 2);
       await seek(page, 5900);
-      const before = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
-      await seek(page, 7300);
-      const grey = await countPixels(page, "raft", "--line");
-      const crown = await countPixels(page, "dual-primary", "--accent");
-      assert.ok(grey > before[0] + 1000, `${before} to ${[grey, crown]}`);
-      assert.ok(crown > before[1] * 1.3, `${before} to ${[grey, crown]}`);
+      assert.equal(await countShapes(page, "raft", '[fill="var(--line)"]'), 0);
+      assert.equal(await countShapes(page, "dual-primary", "[data-role=leader]"), 1);
       assert.deepEqual(errors, []);
       await context.close();
     });
@@ -150,7 +132,7 @@ test("the viewer plays automatically until user input, unless motion is reduced"
     viewport: SCREENS[0],
     reducedMotion: "reduce",
   });
-  assert.match(await caption(still.page, "dual-primary"), /^Conflicting acknowledgements/);
+  assert.equal(await caption(still.page, "dual-primary"), "n1 is the primary.");
   const at = await currentTime(still.page);
   await waitBriefly(still.page);
   assert.equal(await currentTime(still.page), at);
@@ -192,7 +174,7 @@ for (const viewport of SCREENS) {
       assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
       assert.equal(
         await caption(page, "dual-primary"),
-        "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
+        "The later write wins: the servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
       );
       assert.deepEqual(errors, []);
       await context.close();
@@ -240,11 +222,11 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
 
 testWithEngine("wasm", "routine messages are shown on demand", async (engine) => {
   const { page, context } = await start(engine);
-  await seek(page, 8755);
-  const few = await countPixels(page, "dual-primary", "--ink");
+  await seek(page, 3020);
+  const few = await countShapes(page, "dual-primary", "[data-message]");
   await page.click("#all-messages");
   await waitForRedraw(page);
-  assert.ok((await countPixels(page, "dual-primary", "--ink")) > few + 100, "the standby's messages are drawn too");
+  assert.ok((await countShapes(page, "dual-primary", "[data-message]")) > few, "heartbeats are drawn too");
   await context.close();
 });
 

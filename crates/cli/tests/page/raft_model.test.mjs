@@ -70,6 +70,20 @@ test("every event of a node's state belongs to one step, in the order of the tra
   assert.ok(chaos.steps.every(({ t }, index) => index === 0 || chaos.steps[index - 1].t <= t));
 });
 
+test("a request that a leader appends again is called a retry", () => {
+  const { steps } = new RaftSteps(runsOf(readPageData("split-brain"))[0]);
+  const texts = steps.map(({ sentence, details }) => `${sentence} ${details}`);
+  const retries = texts
+    .map((text) => /(n\d) appends .* retry of the command at index (\d+): ([^.]+)/.exec(text))
+    .filter(Boolean);
+
+  assert.ok(retries.length > 0);
+  const [, node, index, command] = retries[0];
+  assert.ok(
+    texts.some((text) => text.includes(`${node} appends index ${index}, which holds a client's command: ${command}`)),
+  );
+});
+
 test("the sentences about a correct system agree with the trace and have no warnings", () => {
   const seen = assertSentencesAgreeWithTrace(chaos);
   for (const claim of [

@@ -1,4 +1,4 @@
-// Tests of the ring diagram's layout, scenes and playback, and of share links and fault actions. They need no browser.
+// Tests of the ring diagram's scenes and playback, and of share links and fault actions. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { searchRuns } from "#viewer/controls.mjs";
@@ -6,20 +6,17 @@ import { formatOperation, formatResult } from "#viewer/format.mjs";
 import { prepareRun } from "#viewer/main.mjs";
 import {
   adjacentStepTime,
-  animationTimingAt,
   findHighlights,
   playbackSpeedAt,
   playbackStartTime,
   stepTimes,
   stillFrameTime,
 } from "#viewer/playback_speed.mjs";
-import { hitTestRing, layoutRing, partitionSegments } from "#viewer/ring_layout.mjs";
-import { paintRing } from "#viewer/ring_painter.mjs";
-import { placeholderRun, sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
+import { sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
+import { buildTour } from "#viewer/tour.mjs";
 import { availableActions, crashLeaderAction } from "../../../playground/page/fault_actions.mjs";
 import { isLessonHash } from "../../../playground/page/lesson_url.mjs";
-import { layoutNetwork } from "../../../playground/page/network_diagram.mjs";
 import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../playground/page/run_config.mjs";
 import { decodeShareLink, encodeShareLink } from "../../../playground/page/share_link.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
@@ -29,106 +26,12 @@ const page = readPageData("split-brain");
 const [raft, dual] = page.systems.map((raw, index) => prepareRun(page, raw, index));
 const sale = readPageData("seat-14c").systems.map((raw, index) => prepareRun(readPageData("seat-14c"), raw, index));
 const featured = assignFeaturedSale(sale);
-const chaos = prepareRun(readPageData("chaos"), readPageData("chaos").systems[0], 0);
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
 const captionOf = (scene) => scene.caption.map(({ text }) => text).join(" ");
 const leading = (scene) =>
   [...scene.states.values()]
     .filter(({ leaderFraction }) => leaderFraction > 0)
     .map(({ node, leaderFraction }) => [node, leaderFraction]);
-
-test("all nodes and clients fit the canvas without overlap, at desktop and phone sizes", () => {
-  for (const shape of [[3, 2], [5], [1, 1, 1, 1, 1], [2, 2, 1], [3, 3, 3], [1], [4, 0]]) {
-    const run = placeholderRun(
-      "x",
-      shape.map((nodes, index) => ({ name: `s${index}`, nodes, clients: 3 })),
-      1000,
-      "",
-    );
-    for (const [width, height] of [
-      [600, 520],
-      [180, 430],
-      [900, 600],
-      [290, 300],
-    ]) {
-      const ring = layoutRing(run, width, height);
-      const positions = [...ring.positions.values()];
-      const text = `${shape} in ${width} x ${height}`;
-      for (const { x, y } of [...positions, ...ring.clients.values()]) {
-        assert.ok(x >= 0, `${text}: ${x}, ${y}`);
-        assert.ok(x <= width, `${text}: ${x}, ${y}`);
-        assert.ok(y >= 0, `${text}: ${x}, ${y}`);
-        assert.ok(y <= height, `${text}: ${x}, ${y}`);
-      }
-      for (const [index, a] of positions.entries()) {
-        for (const b of positions.slice(index + 1)) {
-          assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.5, `${text}: two nodes overlap`);
-        }
-      }
-      const others = ring.tall ? [] : [...ring.clients.values(), ...ring.sites.map(({ label }) => label)];
-      for (const a of positions) {
-        for (const b of others) {
-          assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.3, `${text}: a client or name covers a node`);
-        }
-      }
-    }
-  }
-});
-
-test("a partition line never crosses a node", () => {
-  for (let count = 2; count <= 9; count++) {
-    const run = placeholderRun("x", [{ name: "a", nodes: count, clients: 1 }], 1000, "");
-    const ring = layoutRing(run, 600, 440);
-    // Each bit of `split` gives the side of one node.
-    for (let split = 1; split < 2 ** count - 1; split++) {
-      const segments = partitionSegments(
-        ring,
-        [0, 1].map((side) => run.nodes.filter((node) => ((split >> (node - 1)) & 1) === side)),
-      );
-      const points = segments.flatMap(([a, b]) =>
-        Array.from({ length: 41 }, (_, i) => ({ x: a.x + ((b.x - a.x) * i) / 40, y: a.y + ((b.y - a.y) * i) / 40 })),
-      );
-      assert.ok(points.length, `${count} nodes, split ${split}`);
-      assert.ok(
-        [...ring.positions.values()].every((node) =>
-          points.every(({ x, y }) => Math.hypot(x - node.x, y - node.y) > ring.unit),
-        ),
-        `${count} nodes, split ${split}`,
-      );
-    }
-  }
-});
-
-test("the ring and the fault editor show each site on the same side, with the west on the left", () => {
-  for (const names of [
-    ["east", "west"],
-    ["west", "east"],
-    ["a", "b"],
-    ["east", "west", "north"],
-    ["a", "b", "c", "d", "e"],
-  ]) {
-    const sites = names.map((name, index) => ({ name, nodes: 1, clients: 1, names: [`n${index + 1}`] }));
-    const { positions } = layoutRing(placeholderRun("x", sites, 1000, ""), 600, 440);
-    const editor = layoutNetwork(sites);
-    const order = (points, axis) =>
-      points.flatMap((a) => points.map((b) => Math.sign(Math.round(a[axis] - b[axis])) || 0));
-    for (const axis of ["x", "y"]) {
-      assert.deepEqual(order([...editor.positions.values()], axis), order([...positions.values()], axis), `${names}`);
-    }
-    if (names.includes("west")) {
-      assert.ok(positions.get(names.indexOf("west") + 1).x < positions.get(names.indexOf("east") + 1).x);
-    }
-  }
-});
-
-test("hit testing finds the node or link under the pointer", () => {
-  const ring = layoutRing(raft, 600, 520);
-  const a = ring.positions.get(1);
-  const b = ring.positions.get(3);
-  assert.deepEqual(hitTestRing(raft, ring, a.x + 3, a.y), { node: 1 });
-  assert.deepEqual(hitTestRing(raft, ring, a.x + (b.x - a.x) * 0.28 + 2, a.y + (b.y - a.y) * 0.28), { link: [1, 3] });
-  assert.equal(hitTestRing(raft, ring, 2, 2), null);
-});
 
 test("the same partition makes Raft's minority unavailable and gives dual-primary two leaders", () => {
   const at = (run, t) => sceneAt(run, t, 500);
@@ -198,108 +101,6 @@ test("responses are attributed to the client that sent the request", () => {
   assert.equal(right.length, known.length);
 });
 
-/** Returns a fake canvas context that logs every call and assignment. */
-function recordingContext() {
-  const log = [];
-  const canvas = new Proxy(/** @type {CanvasRenderingContext2D} */ ({}), {
-    get: (_, name) =>
-      name === "measureText" ? (text) => ({ width: text.length * 8 }) : (...args) => log.push([name, ...args]),
-    set: (_, name, value) => log.push([name, value]) > 0,
-  });
-  return { canvas, log };
-}
-
-test("a frame depends only on the time, not on earlier frames", () => {
-  const colours = Object.fromEntries(
-    ["ink", "faint", "line", "well", "paper", "bad", "good", "accent", "family"].map((name) => [name, name]),
-  );
-  for (const run of [raft, dual, chaos, ...sale]) {
-    const ring = layoutRing(run, 600, 520);
-    const painted = (t) => {
-      const { canvas, log } = recordingContext();
-      paintRing(canvas, sceneAt(run, t, 200), ring, animationTimingAt(0.2), stub(colours));
-      return JSON.stringify(log);
-    };
-    const times = run.scene.featured
-      ? [4300, 5060, 5100, 6600, 7600, 8290, 8330, 8900, 9700, 15_200]
-      : [0, 2000, 5999, 6003, 7204, 7600, 8700, 18010, 20031, run.end];
-    const forwards = times.map(painted);
-    assert.deepEqual(times.toReversed().map(painted).toReversed(), forwards);
-    assert.equal(new Set(forwards).size, forwards.length, "frames at different times differ");
-  }
-});
-
-/** Paints a frame at the highest playback speed and returns the calls, each with the fill colour at that time. */
-function paintedCalls(run, ring, t) {
-  const { canvas, log } = recordingContext();
-  paintRing(canvas, sceneAt(run, t, 400), ring, animationTimingAt(1.2), stub({ good: "good", family: "f" }));
-  let colour = null;
-  const calls = [];
-  for (const [name, ...args] of log) {
-    if (name === "fillStyle") colour = args[0];
-    calls.push({ name, args, colour });
-  }
-  return calls;
-}
-
-test("labels stay inside the canvas, and messages are too few to merge into lines", () => {
-  for (const run of [raft, dual, chaos, ...sale]) {
-    const ring = layoutRing(run, 420, 400);
-    for (let t = 0; t < run.end; t += 250) {
-      const calls = paintedCalls(run, ring, t);
-      for (const {
-        args: [text, x, y],
-      } of calls.filter(({ name }) => name === "fillText")) {
-        assert.ok(x >= text.length * 4, `${text} at ${t} ms`);
-        assert.ok(x <= ring.width - text.length * 4, `${text} at ${t} ms`);
-        assert.ok(y > 0, `${text} at ${t} ms`);
-        assert.ok(y < ring.height, `${text} at ${t} ms`);
-      }
-      const dots = calls.filter(({ name, args }) => name === "arc" && args[2] === ring.unit * 0.13).length;
-      assert.ok(dots < 60, `${dots} messages at ${t} ms`);
-    }
-  }
-});
-
-test("nothing is green while no client is served", () => {
-  const hasGreen = (t) => paintedCalls(raft, layoutRing(raft, 600, 520), t).some(({ colour }) => colour === "good");
-  assert.ok(!raft.operations.some(({ status, end }) => status === "ok" && end > 6100 && end < 7800));
-  for (let t = 6500; t < 7500; t += 20) assert.ok(!hasGreen(t), `${t}`);
-  assert.ok(hasGreen(5000));
-});
-
-test("the standby is labelled under dual-primary only", () => {
-  assert.deepEqual(
-    sale.map((run) => sceneAt(run, 4300, 40).notes.map(({ node, text }) => [node, text])),
-    [
-      [],
-      [
-        [1, "primary"],
-        [4, "standby"],
-      ],
-    ],
-  );
-});
-
-test("receipts of adjacent clients do not overlap on a phone", () => {
-  const colours = { family: "f" };
-  const ring = layoutRing(dual, 180, 430);
-  const { canvas, log } = recordingContext();
-  for (let t = 0; t < dual.end; t += 50) {
-    paintRing(
-      canvas,
-      { ...sceneAt(dual, t, 400), pair: null, tickets: [] },
-      ring,
-      animationTimingAt(0.2),
-      stub(colours),
-    );
-  }
-  const receipts = log.filter(([name, text]) => name === "fillText" && /^k\d/.test(text));
-  const [a, b] = dual.sites[0].clients.map((client) => ring.clients.get(client));
-  assert.ok(receipts.length > 100);
-  for (const [, text, , , max] of receipts) assert.ok(max < Math.hypot(a.x - b.x, a.y - b.y), text);
-});
-
 test("playback slows at highlights, changes speed smoothly and reaches the split-brain quickly", () => {
   const highlights = findHighlights([raft, dual]);
   assert.equal(highlights[0].at, 6000);
@@ -338,51 +139,53 @@ const ticketsOf = (index, t) =>
     Boolean(isVoid),
   ]);
 
-test("dual-primary has one leader before the partition and two during it", () => {
-  for (const t of [4300, 6400, 7400]) {
-    assert.deepEqual(leading(saleScene(0, t)), [[1, 1]], `${t}`);
-    assert.deepEqual(leading(saleScene(1, t)), [[1, 1]], `${t}`);
+test("both systems have two leaders during the partition, and one before and after it", () => {
+  for (const index of [0, 1]) {
+    const counts = [3000, 7000, featured.until].map((t) => leading(saleScene(index, t)).length);
+    assert.deepEqual(counts, [1, 2, 1]);
   }
-  assert.deepEqual(leading(saleScene(0, 8500)), [[1, 1]]);
-  assert.deepEqual(leading(saleScene(1, 8500)), [
-    [1, 1],
-    [4, 1],
-  ]);
-  assert.equal(captionOf(saleScene(1, 7530)), "The standby has taken over. Split-brain: n1 and n4 are both primary.");
-  assert.deepEqual(leading(saleScene(0, featured.until)), [[1, 1]], "each system ends with one leader");
-  assert.deepEqual(leading(saleScene(1, featured.until)), [[1, 1]], "each system ends with one leader");
 });
 
-test("dual-primary gives two customers a receipt for one seat and keeps only one purchase", () => {
+test("dual-primary gives two customers a receipt for one seat, and the later write wins", () => {
+  assert.equal(captionOf(saleScene(1, 7000)), "Ana has a receipt for 14C. n1 and n3 both act as primary.");
   assert.deepEqual(ticketsOf(1, 9700), [
-    ["Ana", "14C", "bad", false],
-    ["Ben", "14C", "bad", false],
+    ["Ana", "14C ✓", "bad", false],
+    ["Ben", "14C ✓", "bad", false],
   ]);
   assert.equal(captionOf(saleScene(1, 9700)), "Seat 14C is sold twice: to Ana and Ben.");
-  assert.deepEqual(
-    saleScene(1, 9700).notes.map(({ node, text }) => [node, text]),
-    [
-      [1, "14C: Ana"],
-      [4, "14C: Ben"],
-    ],
-  );
   assert.equal(
     captionOf(saleScene(1, featured.until)),
-    "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
+    "The later write wins: the servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
   );
   assert.deepEqual(ticketsOf(1, featured.until), [
     ["Ana", "14C", "bad", true],
-    ["Ben", "14C", "good", false],
+    ["Ben", "14C ✓", "good", false],
   ]);
+});
+
+test("Raft's old leader gives no receipt, and deletes its entry before playback ends", () => {
   assert.equal(
-    captionOf(saleScene(0, 10_200)),
-    "Ana has a receipt for 14C. Ben must wait: 2 of 5 servers are not a quorum.",
+    captionOf(saleScene(0, 7000)),
+    "Ana's purchase is on only 2 of 5 servers: no receipt. n1 and n5 both act as leader.",
+  );
+  assert.equal(
+    captionOf(saleScene(0, featured.until)),
+    "Seat 14C is sold once: to Ben. n1 and n2 have deleted Ana's purchase, which had no receipt.",
   );
   assert.deepEqual(ticketsOf(0, featured.until), [
-    ["Ana", "14C", "good", false],
-    ["Ben", "no reply", "grey", false],
+    ["Ana", "no reply", "grey", false],
+    ["Ben", "14C ✓", "good", false],
   ]);
-  assert.equal(summarizeRuns("", sale), "Raft sold no seat twice. Dual-primary sold seats 14C and 14D twice.");
+});
+
+test("the tour of a sale follows its customers", () => {
+  const texts = buildTour(sale).map(({ text }) => text);
+  assert.deepEqual(texts.slice(1), [
+    "Ana asks for seat 14C. Raft gives no receipt. Dual-primary gives a receipt.",
+    "Raft: n1 and n5 act as leader. Dual-primary: n1 and n3 act as primary.",
+    "Ben asks for seat 14C. Raft gives a receipt. Dual-primary gives a receipt.",
+    "Raft sold no seat twice. Dual-primary sold seat 14C twice.",
+  ]);
 });
 
 test("the summary of a sale names the featured seat first, and counts those beyond three", () => {
@@ -403,13 +206,18 @@ test("a node whose shards are in different terms has a range of terms", () => {
 });
 
 test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {
-  assert.equal(captionOf(saleScene(0, 5950)), "Eva is told: already sold to Finn.");
-  assert.deepEqual(ticketsOf(0, 5950).at(-1), ["Eva", "taken", "grey", false]);
-  const late = sale[0].operations.find(({ buyer }) => buyer === "Eva");
-  assert.ok(searchRuns(sale, "14b").length >= 4);
-  assert.ok(searchRuns(sale, "eva").some(({ label }) => label.includes("seat 14B: Eva of Eva: already sold to Finn")));
-  assert.equal(formatOperation(late), "seat 14B: Eva");
-  assert.equal(formatResult(sale[0], late), "already sold to Finn");
+  const data = readPageData("captions/sale-three-sites");
+  const run = prepareRun(data, data.systems[0], 0);
+  assignFeaturedSale([run]);
+  const late = run.operations.find(({ result }) => result === "mismatch");
+  const scene = sceneAt(run, late.end, 100);
+
+  assert.equal(captionOf(scene), "Ben is told: already sold to Ana.");
+  assert.equal(scene.tickets.at(-1).text, "taken");
+  assert.ok(searchRuns([run], "14b").length >= 2);
+  assert.ok(searchRuns([run], "ben").some(({ label }) => label.includes("Ben's purchase of 14B: already sold to Ana")));
+  assert.equal(formatOperation(late), "seat 14B: Ben");
+  assert.equal(formatResult(run, late), "already sold to Ana");
   assert.equal(formatOperation(raft.operations[0]).includes("k"), true);
   assert.equal(raft.operations[0].clientName, `client ${raft.operations[0].client}`);
 });
@@ -418,21 +226,15 @@ test("only the featured purchase's request, replication and response messages ar
   const shown = (run) =>
     run.messages.filter((message) => isSaleMessage(run.scene, message) && message.sent >= 8200 && message.sent < 8600);
   const routes = (run) => shown(run).map(({ kind, from, to }) => `${kind} ${run.name(from)} ${run.name(to)}`);
-  const copies = (kind) => ["n2", "n3"].flatMap((node) => [`${kind} n1 ${node}`, `${kind}_reply ${node} n1`]);
-  for (const [run, kind] of [
-    [sale[0], "append_entries"],
-    [sale[1], "replicate"],
+  for (const [run, kind, leader] of [
+    [sale[0], "append_entries", "n5"],
+    [sale[1], "replicate", "n3"],
   ]) {
-    for (const route of copies(kind)) assert.ok(routes(run).includes(route), `${route} in ${routes(run)}`);
+    for (const route of [`${kind} ${leader} n4`, `${kind}_reply n4 ${leader}`])
+      assert.ok(routes(run).includes(route), `${route} in ${routes(run)}`);
     assert.ok(routes(run).length <= 9, `${routes(run)}`);
     assert.ok(routes(run).at(-1).endsWith("east.clients"), `${routes(run)}`);
   }
-  const count = (t) => saleScene(0, t).notes.map(({ text }) => text);
-  const counts = new Set(Array.from({ length: 300 }, (_, ms) => count(8200 + ms).join()));
-  assert.deepEqual(
-    [...counts].filter((text) => /^[13] of|Ana/.test(text)),
-    ["1 of 5", "3 of 5 \u2713", "14C: Ana"],
-  );
 });
 
 test("a sale plays in under 45 seconds, and each message is visible long enough to follow", () => {
@@ -460,11 +262,11 @@ test("a sale plays in under 45 seconds, and each message is visible long enough 
 
 test("a user's purchase targets the seat on sale and uses an available customer", () => {
   assert.deepEqual(
-    [8000, 8800, 10_000].map((t) => sale[0].seat(seatOnSaleAt(sale, t))),
+    [4000, 8000, 10_000].map((t) => sale[0].seat(seatOnSaleAt(sale, t))),
     ["14C", "14C", "14D"],
   );
   const free = (t) => [0, 1, 2, 3, 4, 5].filter((client) => isClientAvailable(sale, client, t)).map(sale[0].clientName);
-  assert.deepEqual(free(10_000), ["Eva", "Ana", "Finn"], "Cem and Dua want 14D, and Ben waits");
+  assert.deepEqual(free(9000), ["Cem", "Eva", "Finn", "Ben"], "Dua wants 14D, and Ana waits");
   // The seat that the user bought becomes the featured seat.
   const other = sale.map((run) => ({ ...run, scene: { ...run.scene } }));
   assert.equal(assignFeaturedSale(other, 3).purchases[0].seat, "14D");

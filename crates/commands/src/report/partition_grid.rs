@@ -2,6 +2,7 @@
 
 use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
+use schism_core::check::leader_tenures::tenures;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::run::{CompletedRun, Verdict};
 use schism_viewer::html_page::{escape_html, render_partitions};
@@ -33,6 +34,9 @@ pub(crate) struct PartitionCell {
     system: String,
     /// For each node of each group, whether a write of its client began and was acknowledged during the partition.
     serves: Vec<Vec<bool>>,
+    /// For each node of each group, whether it acts as leader at the end of the partition.
+    #[serde(skip)]
+    leads: Vec<Vec<bool>>,
     /// `split-brain`, the name of another failed check, `inconclusive`, or empty for a pass.
     problem: &'static str,
     replay: String,
@@ -63,25 +67,42 @@ impl PartitionCell {
 
         PartitionCell {
             system: outcome.system.clone(),
-            serves: Self::served_sites_by_group(run),
+            serves: Self::mark_sites_by_group(run, &Self::served_sites(run)),
+            leads: Self::mark_sites_by_group(run, &Self::leading_sites(run)),
             problem,
             replay,
         }
     }
 
-    /// Returns, for each site in each group of the partition, whether a write of its client was served in that phase.
-    fn served_sites_by_group(run: &CompletedRun) -> Vec<Vec<bool>> {
+    /// Returns the indexes of the sites whose client had a write served during the partition.
+    fn served_sites(run: &CompletedRun) -> Vec<usize> {
         let patterns = &run.plan.spec.patterns;
         let phase = patterns.start()..patterns.until();
-        let served_clients: Vec<usize> = run
-            .history
+
+        // Each site has one client, so a client's number is the index of its site.
+        run.history
             .operations
             .iter()
             .filter(|operation| operation.is_acknowledged_write())
             .filter(|write| write.start > phase.start && write.end < phase.end)
             .map(|write| write.client as usize)
-            .collect();
+            .collect()
+    }
 
+    /// Returns the indexes of the sites whose node acts as leader at the end of the partition.
+    fn leading_sites(run: &CompletedRun) -> Vec<usize> {
+        let end = run.plan.spec.patterns.until();
+
+        // Each site has one node, and nodes are numbered from 1.
+        tenures(&run.trace)
+            .iter()
+            .filter(|tenure| tenure.from < end && end <= tenure.until)
+            .map(|tenure| tenure.node.index() - 1)
+            .collect()
+    }
+
+    /// Returns, for each site in each group of the partition, whether its index is in `marked`.
+    fn mark_sites_by_group(run: &CompletedRun, marked: &[usize]) -> Vec<Vec<bool>> {
         let sites: Vec<Target> = run
             .spec
             .settings
@@ -89,8 +110,7 @@ impl PartitionCell {
             .iter()
             .map(|site| Target(site.name.clone()))
             .collect();
-        // Each site has one client, so a client's number is the index of its site.
-        let is_served = |site: &Target| served_clients.iter().any(|client| sites[*client] == *site);
+        let is_marked = |site: &Target| marked.iter().any(|index| sites[*index] == *site);
 
         let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
             Some(FaultKind::Partition(partition)) => &partition.groups[..],
@@ -99,7 +119,7 @@ impl PartitionCell {
         };
         groups
             .iter()
-            .map(|group| group.iter().map(is_served).collect())
+            .map(|group| group.iter().map(is_marked).collect())
             .collect()
     }
 
@@ -123,23 +143,40 @@ impl PartitionCell {
 
     fn to_html(&self, groups: &[Vec<String>]) -> String {
         let mut picture = String::new();
-        for (names, serves) in groups.iter().zip(&self.serves) {
-            picture += "<span>";
-            for (name, serves) in names.iter().zip(serves) {
-                if *serves {
-                    picture += &format!("<b title=\"{name} serves\">{name}</b>");
-                } else {
-                    picture += &format!("<s title=\"{name} waits\">{name}</s>");
-                }
-            }
-            picture += "</span>";
+        let mut descriptions = Vec::new();
+        for (index, names) in groups.iter().enumerate() {
+            let (html, description) = self.render_group(index, names);
+            picture += &html;
+            descriptions.push(description);
         }
 
+        let problem = self.problem;
+        let label = format!("{}. {} {problem}", self.system, descriptions.join(" "));
+        let label = escape_html(label.trim_end());
+        let summary = format!("<summary aria-label=\"{label}\">{picture}<em>{problem}</em></summary>");
         let replay = escape_html(&self.replay);
-        format!(
-            "<td><details><summary>{picture}<em>{}</em></summary><code>{replay}</code></details></td>",
-            self.problem
-        )
+        format!("<td><details>{summary}<code>{replay}</code></details></td>")
+    }
+
+    /// Returns the HTML of a group of nodes, and its description for a screen reader.
+    fn render_group(&self, group: usize, names: &[String]) -> (String, String) {
+        let mut html = String::new();
+        let mut descriptions = Vec::new();
+        for (node, name) in names.iter().enumerate() {
+            let (tag, service) = if self.serves[group][node] {
+                ("b", "serves")
+            } else {
+                ("s", "waits")
+            };
+            let role = if self.leads[group][node] { "leader" } else { "node" };
+
+            let description = format!("{role} {name} {service}");
+            html += &format!("<{tag} class=\"{role}\" title=\"{description}\">{name}</{tag}>");
+            descriptions.push(description);
+        }
+
+        let description = format!("Group of {}: {}.", names.len(), descriptions.join(", "));
+        (format!("<span>{html}</span>"), description)
     }
 }
 

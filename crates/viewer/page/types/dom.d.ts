@@ -22,6 +22,16 @@ export interface MenuAction {
   act(): void;
 }
 
+/** An SVG element as plain data. */
+export interface Shape {
+  tag: keyof SVGElementTagNameMap;
+  attributes: Record<string, string | number>;
+  children: (Shape | string)[];
+}
+
+export type ShapeAttributes = Record<string, string | number | false | null | undefined>;
+export type ShapeChildren = Shape | string | false | null | undefined | ShapeChildren[];
+
 export interface Point {
   x: number;
   y: number;

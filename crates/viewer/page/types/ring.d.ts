@@ -1,9 +1,10 @@
-// The ring diagrams: their contents, captions, layout and animation.
+// What the ring diagrams derive from a run: its scenes, captions and playback.
 
-import type { RingTheme } from "#viewer/ring_painter.mjs";
+import type { StateReplay } from "#viewer/node_state.mjs";
 import type { DirectedLink } from "#viewer/types/data.d.ts";
 import type { Point } from "#viewer/types/dom.d.ts";
 import type { Downtime, Interval, Message, Operation, RoleSpan, Run, VoteCount } from "#viewer/types/model.d.ts";
+import type { RingEntry } from "#viewer/types/ring_diagram.d.ts";
 import type { View } from "#viewer/view.mjs";
 
 /** The lookup tables of a run from which its scenes are computed. */
@@ -21,8 +22,22 @@ export interface SceneIndex {
   standby: number | null;
   /** A cache, keyed by the indexes of the active faults. */
   sides: Map<string, Partition>;
+  /** Null for a placeholder. */
+  logs: LogIndex | null;
   sale: Sale | null;
   featured: FeaturedSale | null;
+}
+
+export interface LogIndex {
+  replay: StateReplay;
+  deletions: (LogRecord & { node: number; t: number })[];
+  /** For a system other than Raft, the writes that each node applied. A node has one until its disk is wiped. */
+  writes: Map<number, (Interval & { operation: Operation })[]>;
+  highestIndex: number;
+}
+
+export interface LogRecord extends Pick<RingEntry, "state" | "index" | "term"> {
+  operation: Operation | undefined;
 }
 
 export interface Conflict {
@@ -37,7 +52,7 @@ export interface Partition {
   sides: number[][];
 }
 
-export interface RingNode {
+export interface NodeStatus {
   node: number;
   /** The fraction of the shards that the node leads. */
   leaderFraction: number;
@@ -51,16 +66,16 @@ export interface RingNode {
 export interface Cluster extends Partition {
   run: Run;
   t: number;
-  states: Map<number, RingNode>;
+  states: Map<number, NodeStatus>;
 }
 
 export interface Scene extends Cluster {
   unavailable: Set<number>;
-  waiting: { client: number; fraction: number }[];
-  receipts: Operation[];
+  logs: Map<number, LogRecord[]>;
   pair: Conflict | null;
   tickets: Ticket[];
-  notes: NodeNote[];
+  /** The key of the seat to which the tickets refer. */
+  seat?: number;
   saleClaims?: Claim[];
   claims?: Claim[];
   caption?: TonedText[];
@@ -73,10 +88,6 @@ export interface TonedText {
   tone: Tone;
 }
 
-export interface NodeNote extends TonedText {
-  node: number;
-}
-
 export interface Ticket extends TonedText {
   client: number;
   since: number;
@@ -86,8 +97,8 @@ export interface Ticket extends TonedText {
 export interface Sale {
   purchases: Operation[];
   messages: Map<Message, Operation>;
-  /** The times at which the leader learned of each copy of a purchase. */
-  votes: Map<Operation, number[]>;
+  /** For each seat, the clients that request it. */
+  customersBySeat: Set<number>[];
   applied: AppliedCommand[];
   doubleSales: DoubleSale[];
   /** Times by request ID. */
@@ -98,8 +109,6 @@ export interface AppliedCommand {
   node: number;
   t: number;
   requestId: string;
-  receivedAt: number;
-  key: number | null;
 }
 
 export interface DoubleSale extends Conflict {
@@ -147,7 +156,10 @@ interface ClaimDetails {
   taken: { purchase: Operation };
   sold_once: { purchase: Operation };
   oversold: { purchases: Operation[] };
-  overwritten: { winner: Operation; losers: Operation[] };
+  overwritten: { winner: Operation; losers: Operation[]; isLaterWrite: boolean };
+  minority_entry: { purchase: Operation } & VoteCount;
+  deleted_entry: { purchase: Operation; nodes: number[] };
+  concurrent_leaders: { nodes: number[] };
 }
 
 export type ClaimKind = keyof ClaimDetails;
@@ -156,41 +168,7 @@ export type Claim<Kinds extends ClaimKind = ClaimKind> = {
 }[Kinds];
 export type ClaimSentences = { [Kind in ClaimKind]: [Tone, (claim: Claim<Kind>, run: Run) => string] };
 
-export interface RingPosition extends Point {
-  out: Point;
-}
-
-export interface RingSite {
-  name: string;
-  nodes: number[];
-  clients: number[];
-  /** The angle of the first node. */
-  from: number;
-  rim: RingPosition;
-  centre: RingPosition;
-  label?: Point;
-}
-
-export interface RingLayout {
-  width: number;
-  height: number;
-  tall: boolean;
-  /** The radius of a node. */
-  unit: number;
-  centre: Point;
-  /** The radii of the ellipse of the nodes. */
-  inner: Point;
-  /** The radii of the ellipse of the clients. */
-  outer: Point;
-  /** The angle between two nodes. */
-  step: number;
-  positions: Map<number, RingPosition>;
-  clients: Map<number, RingPosition & { spacing: number }>;
-  sites: RingSite[];
-  at(ellipse: Point, angle: number): RingPosition;
-}
-
-/** What the user has selected. One field is set. */
+/** A part of the diagram. One field is set. */
 export interface RingTarget {
   node?: number;
   link?: number[];
@@ -199,20 +177,11 @@ export interface RingTarget {
 
 export type SelectOnRing = (run: Run, target: RingTarget, position: Point) => void;
 
-export interface RingTiming {
-  flightMs: number;
-  fadeMs: number;
-  receiptMs: number;
-  all?: boolean;
-}
-
-export interface Paint {
-  context: CanvasRenderingContext2D;
-  scene: Scene;
-  ring: RingLayout;
-  view: RingTiming;
-  colours: RingTheme;
-  run: Run;
+export interface FrameOptions {
+  /** Simulated time per unit of real time. At 0, everything that has happened is fully drawn, and nothing later. */
+  speed: number;
+  showsAllMessages?: boolean;
+  showsIdleCustomers?: boolean;
 }
 
 /** An interval around an event, in which playback is slow. */

@@ -1,0 +1,176 @@
+// The presentation of the first class in a browser: layout, keys, announcements, notes, handout and export.
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { after, before, test } from "node:test";
+import puppeteer from "puppeteer-core";
+import { describeStep, drawFrame } from "#slides/frame.mjs";
+import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
+import { toMarkup } from "#viewer/svg_tree.mjs";
+import { accessibilityViolations, launchBrowser, openFile, waitUntil } from "./browser.mjs";
+import { pagePath, readPageData } from "./pages.mjs";
+
+const PROJECTORS = [
+  { width: 1280, height: 720 },
+  { width: 1920, height: 1080 },
+];
+
+const slides = await decodeSlides(readPageData("first-class"));
+const steps = slides.flatMap(stepsOf);
+
+let browser;
+before(async () => {
+  browser = await launchBrowser();
+});
+after(() => browser.close());
+
+const open = (options) =>
+  openFile(browser, pagePath("first-class"), { viewport: PROJECTORS[0], reducedMotion: "reduce", ...options });
+const fragmentOf = (page) => page.evaluate(() => location.hash);
+const announcementOf = (page) => page.evaluate(() => document.querySelector("[role=status]").textContent);
+
+/** Returns the layout problems of the current frame. Runs in the page. */
+function findLayoutProblems() {
+  const problems = [];
+  const { scrollWidth, scrollHeight } = document.documentElement;
+  if (scrollWidth > innerWidth || scrollHeight > innerHeight) problems.push("the page scrolls");
+
+  const earlier = [];
+  for (const element of document.querySelectorAll("text")) {
+    const text = element.textContent;
+    const size = Number.parseFloat(getComputedStyle(element).fontSize) * element.getScreenCTM().a;
+    if (size < 0.03 * innerHeight) problems.push(`too small: ${text}`);
+
+    const box = element.getBoundingClientRect();
+    const isOutside = box.left < 0 || box.top < 0 || box.right > innerWidth || box.bottom > innerHeight;
+    if (isOutside) problems.push(`cut off: ${text}`);
+
+    // The box of a line is larger than its letters.
+    const tolerance = size / 3;
+    for (const other of earlier) {
+      const width = Math.min(box.right, other.box.right) - Math.max(box.left, other.box.left);
+      const height = Math.min(box.bottom, other.box.bottom) - Math.max(box.top, other.box.top);
+      if (width > tolerance && height > tolerance) problems.push(`${text} overlaps ${other.text}`);
+    }
+    earlier.push({ text, box });
+  }
+  return problems;
+}
+
+/** Goes through all steps in a page of Playwright or Puppeteer. */
+async function checkEveryStep(page) {
+  for (const step of steps) {
+    assert.equal(await announcementOf(page), describeStep(step));
+    assert.deepEqual(await page.evaluate(findLayoutProblems), [], await fragmentOf(page));
+    await page.keyboard.press("PageDown");
+  }
+}
+
+test("Chromium: one key reaches every step, which is announced and fits on a projector", async () => {
+  for (const viewport of PROJECTORS) {
+    const { page, errors } = await open({ viewport });
+    await checkEveryStep(page);
+    assert.deepEqual(errors, []);
+  }
+});
+
+test("Firefox: one key reaches every step, which is announced and fits on a projector", async (t) => {
+  // Playwright supports only its own build of Firefox.
+  const firefox = await puppeteer.launch({
+    browser: "firefox",
+    executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr",
+    extraPrefsFirefox: { "ui.prefersReducedMotion": 1 },
+  });
+  t.after(() => firefox.close());
+
+  for (const viewport of PROJECTORS) {
+    const page = await firefox.newPage();
+    await page.setViewport(viewport);
+    await page.goto(`file://${pagePath("first-class")}`);
+    await waitUntil(page, () => document.documentElement.dataset.ready);
+    await checkEveryStep(page);
+  }
+});
+
+test("the page is accessible and uses no network", async () => {
+  const { page, requests } = await open({ hash: "#slide=6&answer" });
+
+  assert.deepEqual(await accessibilityViolations(page), []);
+  assert.deepEqual(
+    requests.filter((url) => !/^(file|data):/.test(url)),
+    [],
+  );
+});
+
+test("keys work after a click on a button, and the step survives a reload", async () => {
+  const { page } = await open({ hash: "#slide=4" });
+  await page.getByRole("button", { name: "Next" }).click();
+
+  for (const [key, fragment] of [
+    ["Space", "#slide=5"],
+    ["ArrowRight", "#slide=5&answer"],
+    ["PageUp", "#slide=5"],
+    ["ArrowLeft", "#slide=4&answer"],
+  ]) {
+    await page.keyboard.press(key);
+    assert.equal(await fragmentOf(page), fragment, key);
+  }
+
+  await page.reload();
+  await page.waitForSelector("html[data-ready=true]");
+  assert.match(await announcementOf(page), /^The answer to slide 4 /);
+});
+
+test("a slide plays, stops by itself, and is announced once", async () => {
+  const { page, errors } = await open({ hash: "#slide=4", reducedMotion: "no-preference" });
+  await page.evaluate(() => {
+    globalThis.announcements = 0;
+    const observer = new MutationObserver((changes) => {
+      globalThis.announcements += changes.length;
+    });
+    observer.observe(document.getElementById("announcement"), { childList: true });
+  });
+
+  await page.keyboard.press("PageDown");
+  await waitUntil(page, () => location.hash === "#slide=4&answer");
+
+  assert.equal(await page.evaluate(() => globalThis.announcements), 1);
+  assert.deepEqual(errors, []);
+});
+
+test("the notes follow the slides in a window that also takes the keys", async () => {
+  const { page } = await open();
+  const [notes] = await Promise.all([page.waitForEvent("popup"), page.keyboard.press("n")]);
+
+  await notes.keyboard.press("PageDown");
+
+  assert.equal(await fragmentOf(page), "#slide=2");
+  assert.ok((await notes.textContent("body")).includes(slides[1].notes));
+});
+
+test("the handout has one slide on each page, with or without answers", async () => {
+  const { page } = await open();
+  const countPages = async () => {
+    const pdf = await page.pdf({ preferCSSPageSize: true });
+    return pdf.toString("latin1").match(/\/Type \/Page\b/g).length;
+  };
+
+  assert.equal(await countPages(), slides.length);
+  assert.ok((await page.textContent("#handout")).includes(slides[1].notes));
+
+  // A headless browser has no print dialog.
+  await page.evaluate(() => {
+    window.print = () => {};
+  });
+  await page.getByRole("button", { name: "Print questions" }).click();
+  assert.equal(await countPages(), slides.filter(({ question }) => question).length);
+  assert.ok(!(await page.textContent("#handout")).includes(slides[1].notes));
+});
+
+test("a frame is saved as SVG", async () => {
+  const { page } = await open({ hash: "#slide=6&answer" });
+  const [download] = await Promise.all([page.waitForEvent("download"), page.keyboard.press("s")]);
+
+  assert.equal(download.suggestedFilename(), "slide-6-result.svg");
+  const saved = fs.readFileSync(await download.path(), "utf8");
+  assert.equal(saved, toMarkup(drawFrame({ slide: slides[5], phase: "result" })));
+});
