@@ -1,5 +1,5 @@
-//! The command that `cargo run` starts: `run`, `compare`, `partitions`, `sweep`, `replay`, `shrink` and `list`, for the
-//! stores of this package.
+//! The command that `cargo run` starts: `run`, `compare`, `partitions`, `present`, `sweep`, `replay`, `shrink` and
+//! `list`, for the stores of this package.
 //!
 //! For any other subcommand or system, it builds the complete executable (`crates/cli`) and hands the command line over.
 //! The first comparison therefore does not wait for the rest of the workspace to compile.

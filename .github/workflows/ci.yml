@@ -14,6 +14,7 @@ jobs:
     timeout-minutes: 90
     env:
       CHROMIUM: /usr/bin/google-chrome
+      FIREFOX: /usr/bin/firefox
     steps:
       - uses: actions/checkout@v4
       - uses: Swatinem/rust-cache@v2

@@ -15,6 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     env:
       CHROMIUM: /usr/bin/google-chrome
+      FIREFOX: /usr/bin/firefox
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
