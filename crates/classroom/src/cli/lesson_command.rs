@@ -7,7 +7,6 @@ use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
 use crate::lessons::lesson_text::student_seed;
-use crate::lessons::question::Question;
 use crate::lessons::{self, LessonFile, LessonVariant, VariantComparison, case_study};
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_html;
@@ -254,6 +253,11 @@ impl LessonArgs {
             return;
         }
 
+        if lesson_file.lesson.questions.is_empty() {
+            let command = reveal_command(name, self.seed.seed);
+            return terminal.line(&format!("\nNo question remains. To see the measurements:\n  {command}"));
+        }
+
         let seed_option = match &self.prediction.student {
             Some(student) => format!("--student {student}"),
             None => format!("--seed {}", self.seed.seed),
@@ -308,7 +312,7 @@ impl LessonArgs {
             "score": review.score,
             "max_score": lesson.questions.len(),
             "claims": comparison.claims,
-            "takeaway": lesson.takeaway,
+            "takeaway": review.takeaway.join("\n\n"),
             "digest": review.digest,
             "file": submission_path.map(|path| path.display().to_string()),
         });
@@ -437,8 +441,8 @@ fn update_answer_key(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Ter
 
     with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, seed))?;
     if !terminal.json {
-        for Question { prompt, .. } in &lesson.skipped {
-            let text = format!("Skipped, because it applies only to the unmodified lesson: {prompt}");
+        for (number, reason) in &lesson.skipped {
+            let text = format!("The file's question {number} is skipped: with these parameters, {reason}.");
             print_text(terminal, &format!("\n{}\n", wrap_text(&text, LINE_WIDTH, 0)));
         }
     }

@@ -41,7 +41,12 @@ impl CriterionResult {
     }
 }
 
-fn capitalize(text: &str) -> String {
+/// Capitalizes the first word, unless it is a name such as `n1`.
+pub(super) fn capitalize(text: &str) -> String {
+    if text.chars().nth(1).is_some_and(|second| second.is_ascii_digit()) {
+        return text.into();
+    }
+
     let mut chars = text.chars();
     match chars.next() {
         Some(first) => first.to_uppercase().chain(chars).collect(),
@@ -211,8 +216,8 @@ pub fn simulate_choice(
     Ok(Some(results))
 }
 
-/// Marks each choice as correct or wrong according to its simulation. A choice without an explanation gets one that
-/// describes its measurements. Several choices may be correct.
+/// Marks each choice as correct or wrong according to its simulation, and records the measurements. An explanation
+/// that was written for the opposite result is removed. Several choices may be correct.
 ///
 /// Returns `true` if the simulated choices include both a correct and a wrong one.
 ///
@@ -227,10 +232,13 @@ pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, se
     let predictions = model.predict();
     for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
         let Some(results) = outcome? else { continue };
-        choice.correct = results.iter().all(|result| result.met);
-        if choice.explanation.is_empty() {
-            choice.explanation = describe_results(&results, &predictions);
+        let is_correct = results.iter().all(|result| result.met);
+        if is_correct != choice.correct {
+            choice.explanation.clear();
         }
+
+        choice.correct = is_correct;
+        choice.run_summaries = describe_runs(&question.criteria, &results, &predictions);
     }
 
     let simulated = || question.choices.iter().filter(|choice| choice.simulation.is_some());
@@ -258,13 +266,34 @@ fn simulate_all_choices(
     })
 }
 
-fn describe_results(results: &[CriterionResult], predictions: &[Prediction]) -> String {
-    let mut sentences = Vec::new();
-    for result in results {
-        let unit = claim_unit(predictions, &result.claim).unwrap_or("");
-        sentences.push(result.describe(unit));
+/// Returns one line for each run: the parameters that its criteria set, and its results.
+fn describe_runs(
+    criteria: &[SuccessCriterion],
+    results: &[CriterionResult],
+    predictions: &[Prediction],
+) -> Vec<String> {
+    let mut runs: Vec<(&toml::Table, String)> = Vec::new();
+    for (SuccessCriterion { parameters, .. }, result) in criteria.iter().zip(results) {
+        let finding = result.describe(claim_unit(predictions, &result.claim).unwrap_or(""));
+
+        match runs.iter_mut().find(|(known, _)| *known == parameters) {
+            Some((_, line)) => *line += &format!(" {finding}"),
+            None => runs.push((parameters, format!("{}: {finding}", run_label(parameters)))),
+        }
     }
-    sentences.join(" ")
+    runs.into_iter().map(|(_, line)| line).collect()
+}
+
+fn run_label(parameters: &toml::Table) -> String {
+    if parameters.is_empty() {
+        return "Run".into();
+    }
+
+    let settings: Vec<_> = parameters
+        .iter()
+        .map(|(name, value)| format!("{name} = {value}"))
+        .collect();
+    format!("Run with {}", settings.join(", "))
 }
 
 #[cfg(test)]
@@ -293,8 +322,8 @@ mod tests {
                 "simulation = { variant = \"budget\" }\nnot_simulated = \"it is obvious\"",
                 "has both",
             ),
-            ("retries = 5", "retries = 500", "`retries` is 500"),
-            ("retries = 5", "retrys = 5", "unknown field `retrys`"),
+            ("\"{retries + 2}\"", "500", "`retries` is 500"),
+            ("{ retries =", "{ retrys =", "unknown field `retrys`"),
             ("at_least = 95.0\n", "", "has no bound"),
         ] {
             assert!(text.contains(from), "the lesson does not contain `{from}`");

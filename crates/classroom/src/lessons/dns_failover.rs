@@ -325,7 +325,8 @@ struct RunLog {
 impl LessonModel for DnsFailover {
     fn bounds(&self) -> Vec<ParameterBound> {
         vec![
-            ("new_ttl_min", 1.0..=self.old_ttl_s()),
+            // Records with the lowered TTL must expire before the stale requests are counted.
+            ("new_ttl_min", 1.0..=(self.old_ttl_s() / 2.0 - HALF_WINDOW_S).max(1.0)),
             ("move_at_min", self.old_ttl_s()..=2000.0),
             ("check_timeout_min", 5.0 * self.one_way_s()..=self.check_interval_min),
             ("balancer_timeout_min", 5.0 * self.one_way_s()..=5.0),

@@ -154,8 +154,9 @@ impl DnsOutage {
             } else {
                 f64::from(max_attempts)
             };
-            let rationale =
-                format!("(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}");
+            let rationale = format!(
+                "the sum of p^k for 0 <= k < {max_attempts}, where the failure probability p is {failure_probability}"
+            );
             claims.add(
                 QUERIES[outage],
                 variant,

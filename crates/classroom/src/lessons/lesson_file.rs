@@ -3,13 +3,13 @@
 
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
-use super::model_trait::LessonModel;
+use super::lesson_values::{LessonValues, ValueDefinitions};
+use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{DecidingClaim, claim_names, is_predicted};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::size_limits::{MAX_TOML_VALUES, estimate_value_count};
 use schism::scenario::{ScenarioError, TomlDocument, normalize_line_endings};
 use serde::Deserialize;
-use std::ops::Range;
 use std::sync::Arc;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -50,12 +50,14 @@ pub struct LessonFile {
     pub title: String,
     /// The lesson's model, with the file's parameters.
     pub model: Arc<dyn LessonModel>,
-    /// The model with perturbed parameters, under which at least one of the original predictions fails.
+    /// The built-in model with perturbed parameters, under which at least one of the original predictions fails.
     pub perturbed: Arc<dyn LessonModel>,
     /// The claim on which the naive variants score worse than the others.
     pub decides: Option<DecidingClaim>,
     /// The text and the questions for a class.
     pub lesson: LessonText,
+    /// The values of the placeholders in the text.
+    pub values: LessonValues,
 }
 
 impl std::fmt::Debug for LessonFile {
@@ -86,11 +88,14 @@ struct RawLessonFile {
     model: String,
     decides: Option<DecidingClaim>,
     lesson: LessonText,
+    perturbed: toml::Table,
     // These are parsed separately, and declared here so that error messages list them.
     #[serde(rename = "parameters")]
     _parameters: serde::de::IgnoredAny,
-    #[serde(rename = "perturbed")]
-    _perturbed: serde::de::IgnoredAny,
+    #[serde(default, rename = "claims")]
+    _claims: serde::de::IgnoredAny,
+    #[serde(default, rename = "derived")]
+    _derived: serde::de::IgnoredAny,
 }
 
 impl LessonFile {
@@ -104,6 +109,7 @@ impl LessonFile {
         let root = document.parse()?;
         let fields = root.get_ref();
         let span_of = |field: &str| fields.get(field).map_or(0..0, Spanned::span);
+        let error_in = |field| move |error: ValidationError| document.error(span_of(field), error.problem, error.help);
         let raw: RawLessonFile = document.deserialize(&Spanned::new(root.span(), DeValue::Table(fields.clone())))?;
 
         let Some(builtin) = find_builtin_lesson(&raw.model) else {
@@ -111,12 +117,21 @@ impl LessonFile {
             return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
         };
 
-        // `[perturbed]` overrides some of the parameters, which gives a second model.
         let model = (builtin.parse_model)(document, &fields["parameters"])?;
-        let perturbed_parameters = merge_parameters(document, &fields["parameters"], &fields["perturbed"])?;
-        let perturbed = (builtin.parse_model)(document, &perturbed_parameters)?;
 
-        let predictions = model.predict();
+        // A user who changes a parameter does not have to adapt the rest of the file, so that part only needs to be
+        // valid for the default parameters.
+        let is_edited = *text != normalize_line_endings(builtin.text);
+        let default_model = if is_edited {
+            parse_builtin(builtin).model
+        } else {
+            model.clone()
+        };
+        let perturbed = default_model
+            .with_parameters(&raw.perturbed)
+            .map_err(error_in("perturbed"))?;
+
+        let predictions = [model.predict(), default_model.predict()].concat();
         if let Some(decides) = &raw.decides
             && !is_predicted(&predictions, &decides.claim)
         {
@@ -124,58 +139,39 @@ impl LessonFile {
             return Err(document.error(span_of("decides"), format!("unknown claim `{}`", decides.claim), help));
         }
 
-        let mut lesson = raw.lesson;
-        let is_modified = *text != normalize_line_endings(builtin.text);
-        if is_modified {
-            // A user who changes a parameter does not have to rewrite the questions.
-            let original = parse_builtin(builtin);
-            lesson.skip_unanswerable(&*model, &*original.model);
-            lesson.adapt_to_parameters(&*model, &*original.model, &original.lesson);
+        let definitions = ValueDefinitions::parse(document, fields, &predictions)?;
+        let values = LessonValues::new(document, &*model, &definitions)?;
+        for field in ["title", "lesson"] {
+            values.validate_texts(document, field, &fields[field])?;
+        }
+        let title = values
+            .before_runs
+            .fill(&raw.title)
+            .map_err(|error| error_in("title")(error.cause))?;
+
+        let fill = |values: &LessonValues| raw.lesson.filled(&values.before_runs).map_err(error_in("lesson"));
+        let mut lesson = fill(&values)?;
+        if is_edited {
+            let defaults = fill(&LessonValues::new(document, &*default_model, &definitions)?)?;
+            lesson.is_edited = true;
+            lesson.skip_unanswerable(&*model, &defaults, &*default_model);
         }
 
-        if let Err(error) = lesson.validate(&*model) {
-            return Err(document.error(span_of("lesson"), error.problem, error.help));
-        }
+        lesson.validate(&*model).map_err(error_in("lesson"))?;
         for question in &mut lesson.questions {
             question.apply_prediction(&predictions);
         }
 
         Ok(LessonFile {
             name: raw.name,
-            title: raw.title,
+            title: title.text,
             model,
             perturbed,
             decides: raw.decides,
             lesson,
+            values,
         })
     }
-}
-
-/// Returns `parameters` with the entries of `changes` applied.
-fn merge_parameters<'i>(
-    document: TomlDocument<'_>,
-    parameters: &Spanned<DeValue<'i>>,
-    changes: &Spanned<DeValue<'i>>,
-) -> Result<Spanned<DeValue<'i>>, ScenarioError> {
-    let not_a_table = |span: Range<usize>| {
-        document.error(
-            span,
-            "expected a table",
-            "write `[parameters]` and `[perturbed]` as tables",
-        )
-    };
-    let Some(base) = parameters.get_ref().as_table() else {
-        return Err(not_a_table(parameters.span()));
-    };
-    let Some(overrides) = changes.get_ref().as_table() else {
-        return Err(not_a_table(changes.span()));
-    };
-
-    let mut merged = base.clone();
-    for (key, value) in overrides.iter() {
-        merged.insert(key.clone(), value.clone());
-    }
-    Ok(Spanned::new(changes.span(), DeValue::Table(merged)))
 }
 
 #[cfg(test)]
@@ -239,6 +235,31 @@ mod tests {
                     builtin.name
                 );
             }
+        }
+    }
+
+    #[test]
+    fn invalid_placeholder_is_reported_with_its_line() {
+        let text = find_builtin_lesson("retry-storm").unwrap().text;
+        for (from, to, remedy) in [
+            ("{stall_at_s}", "{stal_at_s}", "did you mean `stall_at_s`?"),
+            ("{stall_at_s}", "{measured_after}", "is shown before the runs"),
+            (
+                "{predicted_backlog:",
+                "{predicted_backlg:",
+                "did you mean `predicted_backlog`?",
+            ),
+            ("(retries + 1)", "(retrys + 1)", "did you mean `retries`?"),
+            (
+                "backlog when the stall ends",
+                "queue",
+                "`backlog when the stall ends` of `immediate`",
+            ),
+        ] {
+            let line = text.lines().position(|line| line.contains(from)).unwrap() + 1;
+            let message = error_after_edit(from, to);
+            assert!(message.starts_with(&format!("own.toml:{line}:")), "{line}: {message}");
+            assert!(message.contains(remedy), "{message}");
         }
     }
 

@@ -1,18 +1,20 @@
 //! A lesson's text and questions, and the grading of answers.
 //!
 //! The text comes from the lesson file. A question is either multiple choice or numeric. The answer to a numeric
-//! question is measured in a run. Solutions and explanations are available only from [`grade_answers`], which requires
-//! the student's answers.
+//! question is measured in a run. The explanations and the takeaway keep their placeholders until
+//! [`LessonFile::explain`](super::LessonFile::explain) has the measurements.
 
 use super::choice_simulation;
 use super::model_trait::{LessonModel, ValidationError};
-use super::predictions::{CheckedClaim, Prediction};
+use super::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
+use super::text_template::TextValues;
 use schism::rng;
 use schism::run::RunError;
 use schism::scenario;
 use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// The text and questions of a lesson.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -30,16 +32,30 @@ pub struct LessonText {
     pub animation: Option<String>,
     /// The questions, in order.
     pub questions: Vec<Question>,
-    /// The questions that are skipped because they do not apply to this file's parameters.
+    /// The questions that do not apply to this file's parameters, by their number in the file.
     #[serde(skip)]
-    pub skipped: Vec<Question>,
-    /// The names of the parameters that differ from the built-in lesson.
+    pub skipped: BTreeMap<usize, SkipReason>,
+    /// Whether the file differs from the built-in lesson, whose answer key is tested.
     #[serde(skip)]
-    changed: Vec<String>,
+    pub(super) is_edited: bool,
 }
 
-/// The prefix of explanations whose numbers refer to the default parameters.
-const DEFAULTS_PREFIX: &str = "With the default parameters: ";
+/// The reason why a question of an edited lesson is not asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+pub enum SkipReason {
+    /// A condition leaves out the whole prompt.
+    #[strum(to_string = "the situation that it describes does not arise")]
+    FalsePremise,
+    /// The model makes no prediction for the question's claim.
+    #[strum(to_string = "the lesson cannot predict its result")]
+    Unpredictable,
+    /// No choice has the predicted value, or the simulation of a choice is invalid.
+    #[strum(to_string = "its choices do not apply")]
+    InvalidChoices,
+    /// The simulations do not distinguish the choices.
+    #[strum(to_string = "either all of its choices work or none does")]
+    EqualChoices,
+}
 
 /// Each choice needs a letter.
 const MAX_CHOICES: usize = 26;
@@ -75,104 +91,90 @@ impl LessonText {
             ));
         }
 
-        for (number, question) in (1..).zip(&self.questions) {
+        for question in &self.questions {
             validate_question(question, model).map_err(|ValidationError { problem, help }| {
-                ValidationError::new(format!("question {number}: {problem}"), help)
+                ValidationError::new(format!("question {}: {problem}", question.number), help)
             })?;
         }
         Ok(())
     }
 
-    /// Skips the questions that have an answer under the built-in parameters but not under those of `model`.
-    pub(super) fn skip_unanswerable(&mut self, model: &dyn LessonModel, builtin: &dyn LessonModel) {
-        for question in std::mem::take(&mut self.questions) {
-            let has_lost_its_answer =
-                validate_question(&question, model).is_err() && validate_question(&question, builtin).is_ok();
-            if has_lost_its_answer {
-                self.skipped.push(question);
-            } else {
-                self.questions.push(question);
-            }
+    /// Returns a copy in which the texts that are shown before the runs are filled in.
+    pub(super) fn filled(&self, values: &TextValues) -> Result<LessonText, ValidationError> {
+        let mut lesson = self.clone();
+        lesson.background = values.fill(&self.background)?.text;
+
+        for (number, question) in (1..).zip(&mut lesson.questions) {
+            question.number = number;
+            question.fill(values)?;
         }
+        Ok(lesson)
     }
 
-    /// Records which parameters differ from those of the built-in lesson. Any built-in text that may no longer be true
-    /// is removed or given a warning prefix. Text that was written for this file is left unchanged.
-    pub(super) fn adapt_to_parameters(
+    /// Returns the background, the takeaway, and every prompt, choice and explanation.
+    pub fn texts(&self) -> Vec<&str> {
+        let mut texts = vec![self.background.as_str(), &self.takeaway];
+        for question in &self.questions {
+            texts.push(&question.prompt);
+            texts.extend(question.explanation.as_deref());
+            for choice in &question.choices {
+                texts.extend([choice.text.as_str(), &choice.explanation]);
+            }
+        }
+        texts
+    }
+
+    /// Skips the questions that do not apply to `model`. `defaults` is the same text, filled in for `default_model`.
+    /// A question that is invalid for both models is kept, so that validation reports it.
+    pub(super) fn skip_unanswerable(
         &mut self,
         model: &dyn LessonModel,
-        builtin_model: &dyn LessonModel,
-        builtin: &LessonText,
+        defaults: &LessonText,
+        default_model: &dyn LessonModel,
     ) {
-        let defaults = builtin_model.parameters();
-        let mut changes = Vec::new();
-        for (name, value) in model.parameters() {
-            let default = &defaults[&name];
-            if value != *default {
-                changes.push(format!("{name} is {value}, not {default}"));
-                self.changed.push(name);
-            }
-        }
-        if changes.is_empty() {
-            return;
-        }
+        let predictions = model.predict();
 
-        if self.background == builtin.background {
-            self.background += &format!("\nChanged in this file: {}.\n", changes.join("; "));
-        }
-        for question in &mut self.questions {
-            adapt_question(question, builtin);
-        }
-        if self.takeaway == builtin.takeaway {
-            self.takeaway.insert_str(0, DEFAULTS_PREFIX);
-        }
-    }
+        for (question, default) in std::mem::take(&mut self.questions).into_iter().zip(&defaults.questions) {
+            let has_lost_its_answer =
+                validate_question(&question, model).is_err() && validate_question(default, default_model).is_ok();
 
-    /// Returns whether `text` is the explanation of one of the questions or choices.
-    fn has_explanation(&self, text: &str) -> bool {
-        self.questions.iter().any(|question| {
-            question.explanation.as_deref() == Some(text)
-                || question.choices.iter().any(|choice| choice.explanation == text)
-        })
+            let reason = if question.prompt.trim().is_empty() {
+                SkipReason::FalsePremise
+            } else if !has_lost_its_answer {
+                self.questions.push(question);
+                continue;
+            } else if question.measurement().is_some() && question.find_prediction(&predictions).is_none() {
+                SkipReason::Unpredictable
+            } else {
+                SkipReason::InvalidChoices
+            };
+            self.skipped.insert(question.number, reason);
+        }
     }
 
     /// Returns whether the correct choices must be determined with [`LessonText::compute_answer_key`].
     pub(crate) fn needs_answer_key(&self) -> bool {
-        !self.changed.is_empty()
+        self.is_edited
     }
 
     /// Determines the correct choices of a modified lesson by running them.
     ///
-    /// A question is skipped if all of its choices are correct or all are wrong. A built-in question is also skipped if
-    /// one of its choices sets a parameter that the file changed. The wording of such a choice ("twice as fast") may no
-    /// longer describe what is simulated.
+    /// A question is skipped if all of its choices are correct or all are wrong.
     ///
     /// # Errors
     /// Returns an error if a simulation cannot be run; see [`schism::run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
-            let is_answerable = if question.criteria.is_empty() {
-                true
-            } else if question.is_builtin && self.overrides_changed_parameter(&question) {
-                false
-            } else {
-                choice_simulation::mark_correct_choices(model, &mut question, seed)?
-            };
+            let is_answerable =
+                question.criteria.is_empty() || choice_simulation::mark_correct_choices(model, &mut question, seed)?;
 
             if is_answerable {
                 self.questions.push(question);
             } else {
-                self.skipped.push(question);
+                self.skipped.insert(question.number, SkipReason::EqualChoices);
             }
         }
         Ok(())
-    }
-
-    /// Returns whether a choice of `question` sets a parameter that this file changed, other than the run's duration.
-    fn overrides_changed_parameter(&self, question: &Question) -> bool {
-        let simulations = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
-        let mut parameters = simulations.flat_map(|simulation| simulation.parameters.keys());
-        parameters.any(|name| name != "duration_s" && self.changed.contains(name))
     }
 
     /// Shuffles the choices of each question, deterministically for `seed`.
@@ -211,30 +213,6 @@ impl LessonText {
     }
 }
 
-/// Marks a question that was copied from `builtin`, and flags or removes the copied explanations, which assume the
-/// default parameters.
-fn adapt_question(question: &mut Question, builtin: &LessonText) {
-    question.is_builtin = builtin.questions.iter().any(|other| other.prompt == question.prompt);
-
-    if let Some(text) = &mut question.explanation
-        && builtin.has_explanation(text)
-    {
-        text.insert_str(0, DEFAULTS_PREFIX);
-    }
-
-    for choice in &mut question.choices {
-        if !builtin.has_explanation(&choice.explanation) {
-            continue;
-        }
-        if choice.simulation.is_some() {
-            // A simulated choice is explained by its run.
-            choice.explanation.clear();
-        } else {
-            choice.explanation.insert_str(0, DEFAULTS_PREFIX);
-        }
-    }
-}
-
 /// Checks that a question is well-formed and has an answer under `model`.
 fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(), ValidationError> {
     let invalid = |problem: &str, help: &str| Err(ValidationError::new(problem, help));
@@ -248,11 +226,7 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
     let predictions = model.predict();
     let prediction = question.find_prediction(&predictions);
     if question.measurement().is_some() && prediction.is_none() {
-        let known: Vec<_> = predictions
-            .iter()
-            .map(|known| format!("`{}` of `{}`", known.claim, known.variant))
-            .collect();
-        return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
+        return Err(unknown_claim_error(&predictions));
     }
 
     if is_numeric {

@@ -133,7 +133,7 @@ impl MillionConnections {
     fn predict_connections(&self, name: &'static str, claims: &mut Predictions) {
         let connected = self.connected(name);
         let rationale = match name {
-            SHARED => "no resource is exhausted",
+            SHARED => "limited by the number of phones or the file descriptors (one per phone)",
             _ => {
                 "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
                  phone)"
@@ -251,6 +251,7 @@ impl LessonModel for MillionConnections {
     fn derived_values(&self) -> Vec<DerivedValue> {
         vec![
             ("run_phones", self.simulated_phones().into()),
+            ("ports", EPHEMERAL_PORTS),
             ("again_s", MAX_RETRY_DELAY.as_secs_f64()),
         ]
     }

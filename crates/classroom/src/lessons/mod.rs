@@ -6,6 +6,8 @@
 //! * [`predictions`]: predictions paired with measurements.
 //! * [`lesson_file`], `model_description`: the TOML formats.
 //! * [`lesson_text`]: the text and questions for a class.
+//! * [`text_template`], [`lesson_values`]: the placeholders and conditions in that text, and their values.
+//! * `explanations`: the text that is shown after the runs.
 //! * [`question`]: grading of answers.
 //! * [`choice_simulation`]: choices that can be simulated.
 //! * [`case_study`]: case studies, which are solved from evidence within a time budget.
@@ -24,9 +26,11 @@
 pub mod case_study;
 pub mod choice_simulation;
 pub mod evidence_tables;
+mod explanations;
 pub mod lesson_file;
 pub mod lesson_registry;
 pub mod lesson_text;
+pub mod lesson_values;
 pub(crate) mod model_description;
 pub mod model_trait;
 pub mod network_diagram;
@@ -34,6 +38,7 @@ pub mod predictions;
 pub mod question;
 pub mod raft_script;
 mod request_tracing;
+pub mod text_template;
 pub mod variant_comparison;
 
 mod components;

@@ -3,8 +3,8 @@
 //!
 //! The code relies on these files, so they are separate from those in `lessons/`, which students copy and edit.
 //!
-//! Assumptions and variant descriptions may contain placeholders. `{name}` is a parameter or one of the model's derived
-//! values, `{1000*name}` and `{1000/name}` convert its unit, and `{name:.1}` rounds it.
+//! Assumptions and variant descriptions may contain [placeholders](super::text_template) for the parameters and the
+//! model's derived values.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -40,63 +40,4 @@ pub struct LessonVariant {
 /// Converts a TOML integer or float to `f64`.
 pub(super) fn as_number(value: &Value) -> Option<f64> {
     value.as_float().or(value.as_integer().map(|integer| integer as f64))
-}
-
-/// Replaces the placeholders in `text`.
-///
-/// # Panics
-/// Panics if a placeholder is malformed or unknown. A test renders every embedded file.
-pub(super) fn fill_placeholders(text: &str, values: &toml::Table) -> String {
-    let mut parts = text.split('{');
-    let mut rendered = parts.next().unwrap_or_default().to_string();
-    for part in parts {
-        let Some((placeholder, rest)) = part.split_once('}') else {
-            panic!("invalid placeholder in `{text}`");
-        };
-        let Some(value) = evaluate_placeholder(placeholder, values) else {
-            panic!("invalid placeholder in `{text}`");
-        };
-        rendered += &value;
-        rendered += rest;
-    }
-    rendered
-}
-
-fn evaluate_placeholder(placeholder: &str, values: &toml::Table) -> Option<String> {
-    if let Some(Value::String(text)) = values.get(placeholder) {
-        return Some(text.clone());
-    }
-
-    let (term, decimals) = placeholder.split_once(":.").unwrap_or((placeholder, ""));
-    let named = |name: &str| values.get(name).and_then(as_number);
-    let value = match (term.split_once('*'), term.split_once('/')) {
-        (Some((factor, name)), _) => factor.parse::<f64>().ok()? * named(name)?,
-        (_, Some((dividend, name))) => dividend.parse::<f64>().ok()? / named(name)?,
-        _ => named(term)?,
-    };
-
-    if decimals.is_empty() {
-        return Some(value.to_string());
-    }
-    let decimals: usize = decimals.parse().ok()?;
-    Some(format!("{value:.decimals$}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn placeholders_are_converted_and_rounded() {
-        let values = "rate = 70.0\nretries = 3\nside = 'east'".parse().unwrap();
-        let text = "{rate}/s, {1000/rate:.1} ms apart, {2*retries} tries in the {side}";
-        assert_eq!(
-            fill_placeholders(text, &values),
-            "70/s, 14.3 ms apart, 6 tries in the east"
-        );
-
-        for invalid in ["rat", "x*rate", "rate:.x"] {
-            assert_eq!(evaluate_placeholder(invalid, &values), None, "{invalid}");
-        }
-    }
 }

@@ -1,10 +1,11 @@
 //! The trait that each lesson's model implements, and its inputs and outputs.
 
 use super::evidence_tables::EvidenceTable;
-use super::model_description::{LessonVariant, ModelDescription, as_number, fill_placeholders};
+use super::model_description::{LessonVariant, ModelDescription, as_number};
 use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
+use super::text_template::TextValues;
 use schism::run::RunError;
 use schism::scenario::{ScenarioError, TomlDocument};
 use schism::trace::digest::Digest;
@@ -96,7 +97,7 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
         Vec::new()
     }
 
-    /// Returns the values of the description's placeholders that are not parameters.
+    /// Returns the values of the placeholders that are not parameters.
     fn derived_values(&self) -> Vec<DerivedValue> {
         Vec::new()
     }
@@ -170,11 +171,17 @@ impl dyn LessonModel + '_ {
     }
 
     fn render(&self, text: &str) -> String {
-        let mut values = self.parameters();
+        let filled = self.text_values().fill(text);
+        filled.expect("a test fills in every model file").text
+    }
+
+    /// Returns the parameters and the derived values.
+    pub(super) fn text_values(&self) -> TextValues {
+        let mut values = TextValues::from_parameters(self.parameters());
         for (name, value) in self.derived_values() {
-            values.insert(name.into(), value.into());
+            values.insert(name, value);
         }
-        fill_placeholders(text, &values)
+        values
     }
 
     /// Returns the variant with the given name.

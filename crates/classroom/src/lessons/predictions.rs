@@ -3,6 +3,7 @@
 //! A prediction is a function of the lesson's parameters alone and never sees a run. It is matched with a measurement
 //! by name. A prediction without a measurement does not hold, so a claim cannot pass merely because nothing checked it.
 
+use super::model_trait::ValidationError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -137,6 +138,16 @@ pub(crate) fn format_quantity(value: f64, unit: &str) -> String {
 pub fn claim_names(predictions: &[Prediction]) -> Vec<&'static str> {
     let names: BTreeSet<_> = predictions.iter().map(|prediction| prediction.claim).collect();
     names.into_iter().collect()
+}
+
+/// Returns the error for a pair of claim and variant that is not one of `predictions`.
+pub(super) fn unknown_claim_error(predictions: &[Prediction]) -> ValidationError {
+    let known: BTreeSet<_> = predictions
+        .iter()
+        .map(|known| format!("`{}` of `{}`", known.claim, known.variant))
+        .collect();
+    let known: Vec<_> = known.into_iter().collect();
+    ValidationError::new("unknown claim or variant", format!("allowed: {}", known.join(", ")))
 }
 
 /// A lesson's predictions, in display order.

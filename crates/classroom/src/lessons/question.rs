@@ -2,6 +2,7 @@
 
 use super::model_trait::ValidationError;
 use super::predictions::{CheckedClaim, Prediction};
+use super::text_template::TextValues;
 use schism::rng;
 use serde::{Deserialize, Serialize};
 
@@ -28,9 +29,9 @@ pub struct Question {
     /// The claim's unit, which is set after parsing.
     #[serde(skip)]
     unit: &'static str,
-    /// Whether this is a built-in question in a file with modified parameters.
+    /// The position in the file, starting at 1, which is set after parsing.
     #[serde(skip)]
-    pub(super) is_builtin: bool,
+    pub(super) number: usize,
     /// The success criteria for simulated choices. The correct choice must meet all of them, and every other choice
     /// must fail at least one.
     #[serde(default)]
@@ -68,6 +69,9 @@ pub struct AnswerChoice {
     /// The reason why this choice cannot be simulated. Required if the question has criteria and the choice has no
     /// simulation.
     pub not_simulated: Option<String>,
+    /// One line for each run of the simulation, if the lesson was edited.
+    #[serde(skip)]
+    pub(super) run_summaries: Vec<String>,
 }
 
 /// The variant and parameters that simulate a choice.
@@ -76,7 +80,7 @@ pub struct AnswerChoice {
 pub struct ChoiceSimulation {
     /// The variant to run.
     pub variant: String,
-    /// Overrides of the lesson's parameters.
+    /// Overrides of the lesson's parameters. In a lesson file, a value may be a placeholder, such as `"{2 * cores}"`.
     #[serde(default)]
     pub parameters: toml::Table,
 }
@@ -157,6 +161,30 @@ impl Question {
             .find(|prediction| self.measurement() == Some((prediction.claim, prediction.variant)))
     }
 
+    /// Returns the result of [`Question::measurement`].
+    pub(super) fn find_claim<'c>(&self, claims: &'c [CheckedClaim]) -> Option<&'c CheckedClaim> {
+        claims
+            .iter()
+            .find(|claim| self.measurement() == Some((&claim.name, &claim.variant)))
+    }
+
+    /// Fills in the prompt, the choices and the parameters of their simulations.
+    pub(super) fn fill(&mut self, values: &TextValues) -> Result<(), ValidationError> {
+        self.prompt = values.fill(&self.prompt)?.text;
+
+        for choice in &mut self.choices {
+            choice.text = values.fill(&choice.text)?.text;
+            if let Some(simulation) = &mut choice.simulation {
+                values.fill_parameters(&mut simulation.parameters)?;
+            }
+        }
+
+        for criterion in &mut self.criteria {
+            values.fill_parameters(&mut criterion.parameters)?;
+        }
+        Ok(())
+    }
+
     /// Copies the unit from the question's prediction, or marks the predicted choice for reports that have no run.
     pub(super) fn apply_prediction(&mut self, predictions: &[Prediction]) {
         let Some(prediction) = self.find_prediction(predictions) else {
@@ -208,9 +236,7 @@ impl Question {
     }
 
     pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
-        let claim = claims
-            .iter()
-            .find(|claim| self.measurement() == Some((&claim.name, &claim.variant)));
+        let claim = self.find_claim(claims);
         match self.as_numeric() {
             Some((_, _, tolerance)) => self.grade_number(answer, claim, tolerance),
             None => self.grade_choice(answer, claim),

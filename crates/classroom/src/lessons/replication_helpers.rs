@@ -5,6 +5,7 @@ use super::evidence_tables::{EvidenceTable, percent};
 use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
+use super::text_template::format_number;
 use schism::fault::kinds::Partition;
 use schism::history::{Operation, OperationStatus};
 use schism::kv::Op;
@@ -214,7 +215,11 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     let centre_s = first_fault_ms.unwrap_or(centre_without_faults_ms) as f64 / 1000.0;
     for step in -2..3 {
         let period = Period::starting_at(centre_s + 2.0 * f64::from(step), 2.0);
-        let mut row = vec![format!("{:.0} to {:.0}", period.from_s, period.until_s)];
+        let mut row = vec![format!(
+            "{} to {}",
+            format_number(period.from_s.max(0.0)),
+            format_number(period.until_s)
+        )];
         for site in &sites {
             row.push(availability_cell(run, site, period));
         }

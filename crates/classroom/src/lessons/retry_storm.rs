@@ -160,7 +160,10 @@ impl RetryStorm {
         }
 
         let rationale = match name {
-            IMMEDIATE | BACKOFF => "the backlog is served before any client times out and retries",
+            IMMEDIATE | BACKOFF if self.backlog(self.retries) > self.served_per_s * self.timeout_s => {
+                "even with every retry, the load does not exceed capacity"
+            }
+            IMMEDIATE | BACKOFF => "the backlog is served within one client timeout, so the retries stop",
             BUDGET => "the budget keeps the load below capacity, so the queue shrinks",
             DEADLINE => "the server only works on requests that can meet their deadline",
             _ => "the load is below capacity, so the queue shrinks",

@@ -289,7 +289,12 @@ impl LessonModel for TcpOrUdp {
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        vec![("duplicate_acks", DUPLICATE_ACKS.into()), ("rto_s", RTO.as_secs_f64())]
+        vec![
+            ("duplicate_acks", DUPLICATE_ACKS.into()),
+            ("retransmit_ms", self.fast_retransmit_ms()),
+            ("late_frames", self.late_frames(self.fast_retransmit_ms(), self.due_ms)),
+            ("rto_s", RTO.as_secs_f64()),
+        ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {

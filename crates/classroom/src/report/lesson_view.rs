@@ -98,12 +98,13 @@ pub(crate) struct LessonReview<'a> {
     /// The number of correct answers.
     pub score: usize,
     /// For each question, the explanation of each choice.
-    reasons: Vec<Vec<&'a str>>,
+    reasons: Vec<Vec<String>>,
     /// For each numeric question, the claim and variant that it refers to.
     asked_about: Vec<Option<(&'a str, &'a str)>>,
     assumptions: Vec<String>,
     modelled: &'a [String],
-    takeaway: Vec<String>,
+    /// The paragraphs of the takeaway.
+    pub takeaway: Vec<String>,
     /// The scenario whose run is shown as an animation.
     animation: Option<&'a str>,
     /// The digest of all runs.
@@ -121,13 +122,14 @@ impl<'a> LessonReview<'a> {
         let questions = &lesson_file.lesson.questions;
         let blank_answers = vec![String::new(); questions.len()];
         let answers = answer.unwrap_or(&blank_answers);
-        let grades = grade_answers(&lesson_file.lesson, answers, &comparison.claims);
+        let explained = lesson_file.explain(comparison);
+        let grades = grade_answers(&explained, answers, &comparison.claims);
 
-        let choice_explanations = |question: &'a Question| {
+        let choice_explanations = |question: &Question| {
             question
                 .choices
                 .iter()
-                .map(|choice| choice.explanation.as_str())
+                .map(|choice| choice.explanation.clone())
                 .collect()
         };
         let claim_and_variant =
@@ -138,11 +140,11 @@ impl<'a> LessonReview<'a> {
             name: &lesson_file.name,
             score: score(&grades),
             grades,
-            reasons: questions.iter().map(choice_explanations).collect(),
+            reasons: explained.questions.iter().map(choice_explanations).collect(),
             asked_about: questions.iter().map(claim_and_variant).collect(),
             assumptions: lesson_file.model.assumptions(),
             modelled: lesson_file.model.modelled_effects(),
-            takeaway: split_paragraphs(&lesson_file.lesson.takeaway),
+            takeaway: split_paragraphs(&explained.takeaway),
             animation: lesson_file.lesson.animation.as_deref(),
             digest: comparison.digest(),
         }

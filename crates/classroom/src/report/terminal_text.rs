@@ -178,16 +178,23 @@ pub(super) fn format_grade(chosen: &str, grade: Grade, solution: &str, style: Te
 }
 
 /// Formats `choices` as a lettered list.
-pub(super) fn format_choices(choices: &[&str]) -> String {
+pub(super) fn format_choices(choices: &[impl AsRef<str>]) -> String {
     ('a'..)
         .zip(choices)
-        .map(|(letter, text)| format_choice(letter, text))
+        .map(|(letter, text)| format_choice(letter, text.as_ref()))
         .collect()
 }
 
-/// Formats a choice, or its explanation, as one item of a lettered list.
+/// Formats a choice, or its explanation, as one item of a lettered list. Line breaks are kept.
 pub(super) fn format_choice(letter: char, text: &str) -> String {
-    wrap_with_prefix(&format!("   {letter}) "), text, 6) + "\n"
+    let label = format!("   {letter}) ");
+    let indent = " ".repeat(label.len());
+
+    let prefixes = std::iter::once(&label).chain(std::iter::repeat(&indent));
+    prefixes
+        .zip(text.trim().split('\n'))
+        .map(|(prefix, line)| wrap_with_prefix(prefix, line, indent.len()) + "\n")
+        .collect()
 }
 
 /// Formats a diagram with the first site on the left, and one line for its link to each other site.
@@ -292,7 +299,7 @@ mod tests {
             .diagrams();
         let text = format_diagram(&diagrams[0]);
         assert!(
-            text.ends_with("n3 the standby:\n  east [n1 n2] --- link down --- west [n3 n4 n5]"),
+            text.ends_with("n4 the standby of dual-primary:\n  west [n1 n2 n3] --- link down --- east [n4 n5]"),
             "{text}"
         );
     }

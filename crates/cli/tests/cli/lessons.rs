@@ -57,10 +57,16 @@ const RAFT_LESSONS: [&str; 5] = [
 
 /// Returns the lessons that run in a second or two.
 fn short_lessons() -> impl Iterator<Item = LessonFile> {
-    ["latency-not-bandwidth", "tcp-states", "head-of-line", "retry-storm"]
-        .into_iter()
-        .chain(RAFT_LESSONS)
-        .map(|name| find_lesson(name).unwrap())
+    [
+        "split-brain",
+        "latency-not-bandwidth",
+        "tcp-states",
+        "head-of-line",
+        "retry-storm",
+    ]
+    .into_iter()
+    .chain(RAFT_LESSONS)
+    .map(|name| find_lesson(name).unwrap())
 }
 
 /// Returns the short lessons, or all of them if `SCHISM_SEEDS` is set.
@@ -188,6 +194,15 @@ fn assert_evidence_has_a_chart(file: &LessonFile, comparison: &VariantComparison
     );
 }
 
+/// Asserts that the runs meet every condition in the explanations and the takeaway.
+fn assert_statements_hold(file: &LessonFile, comparison: &VariantComparison) {
+    let values = file.values.after_runs(&comparison.runs);
+    for text in file.lesson.texts() {
+        let failed = values.fill(text).unwrap().failed_conditions;
+        assert!(failed.is_empty(), "{}, seed {}: {failed:?}", file.name, comparison.seed);
+    }
+}
+
 /// Asserts that every naive variant scores worse than every fixed one on the deciding claim.
 fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantComparison) {
     if file.model.variants().len() == 1 {
@@ -233,6 +248,7 @@ fn every_seed_meets_every_prediction() {
             assert_naive_variants_are_worse(&file, &comparison);
             assert_spans_are_contiguous(&file, &comparison);
             assert_evidence_has_a_chart(&file, &comparison);
+            assert_statements_hold(&file, &comparison);
             assert!(
                 comparison.all_claims_hold(),
                 "{}, seed {seed}: {:?}",
@@ -363,7 +379,7 @@ fn incorrect_answer_key_is_detected() {
             "split-brain",
             "east_with_witness = 2, west",
             "east_with_witness = 3, west",
-            "one in the third site",
+            "2 in the east and 1 in the third site",
         ),
         // If the database can process all audit records concurrently, a bigger pool fixes the problem.
         (
@@ -386,11 +402,9 @@ fn incorrect_answer_key_is_detected() {
     }
 }
 
-/// Changing a lesson's parameters may change which choice is correct. The explanations then state that their numbers
-/// refer to the default parameters.
+/// Changing a lesson's parameters may change which choice is correct. The measurement then replaces its explanation.
 #[test]
 fn modified_lesson_gets_its_answer_key_from_simulation() {
-    const NUMERIC_QUESTION: usize = 0;
     const CHOICE_QUESTION: usize = 1;
 
     let seed = 7;
@@ -401,21 +415,8 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
         .with_shuffled_choices(seed);
     file.lesson.compute_answer_key(&*file.model, seed).unwrap();
 
-    let lesson = file.lesson;
-    assert!(
-        lesson
-            .background
-            .ends_with("Changed in this file: slow_concurrency is 400, not 100.\n"),
-        "{}",
-        lesson.background
-    );
-    assert!(
-        lesson.questions[NUMERIC_QUESTION]
-            .explanation
-            .as_ref()
-            .unwrap()
-            .starts_with("With the default parameters: ")
-    );
+    let lesson = file.explain(&run_lesson(&file, seed));
+    assert_contains(&lesson.background, "400 of them");
 
     // With this concurrency, a bigger pool becomes a correct choice.
     let bigger_pool = find_choice_letter(&lesson.questions[CHOICE_QUESTION].choices, |choice| {
@@ -423,22 +424,41 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     });
     let graded = grade_answers(&lesson, &["50".into(), bigger_pool], &[]).remove(CHOICE_QUESTION);
     assert!(graded.is_correct, "{graded:?}");
-    assert_eq!(graded.explanation, "Fast calls served in time: 100.0 %. Good.");
+    assert_eq!(graded.explanation, "Run: Fast calls served in time: 100.0 %. Good.");
 }
 
 #[test]
-fn question_that_does_not_fit_a_modified_lesson_is_skipped() {
-    let seed = 7;
-    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
+fn edited_split_brain_lesson_describes_its_own_runs() {
+    let dir = TestDir::new();
+    let text = find_builtin_lesson("split-brain").unwrap().text;
+    for (change, expected, contradiction) in [
+        ("west = 4", "4 servers in the west", "Both systems had two leaders"),
+        ("west = 1", "1 server in the west", "1 servers"),
+        ("partition_s = 0.5", "standby never took over", "Ana loses 14C"),
+        (
+            "partition_s = 1.5",
+            "depends on exact timing",
+            "Both systems had two leaders",
+        ),
+        ("partition_s = 2.5", "Ana loses 14C", "It cannot commit"),
+        (
+            "partition_s = 7",
+            "Run with witness_side = \"west\": Served in time, west",
+            "Good. Served in time, west",
+        ),
+    ] {
+        let (name, _) = change.split_once(" = ").unwrap();
+        // The comment sign disables the previous value.
+        dir.write(
+            "own.toml",
+            &text.replacen(&format!("\n{name} = "), &format!("\n{change} #"), 1),
+        );
 
-    // The choice "three seconds instead of one" does not apply if the wait timeout was two seconds.
-    let text = text.replace("wait_timeout_s = 1.0", "wait_timeout_s = 2.0");
-    let mut lesson = LessonFile::parse("own.toml", &text).unwrap().lesson;
-    lesson
-        .compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, seed)
-        .unwrap();
-    assert_eq!(lesson.questions.len(), 1);
-    assert_eq!(lesson.skipped.len(), 1);
+        let output = dir.run_expecting(exit::OK, "lesson own.toml --seed 7 --reveal").out;
+        let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_contains(&output, expected);
+        assert_omits(&output, contradiction);
+    }
 }
 
 /// A refused request that was in flight when the service moved is counted in the period after the move.
@@ -538,12 +558,13 @@ fn digest_is_the_same_in_another_process() {
 fn solutions_are_hidden_until_answered() {
     let dir = TestDir::new();
     for file in selected_lessons() {
+        let explained = file.explain(&run_lesson(&file, 5));
         for format in ["text", "json"] {
             let output = dir.run_expecting(exit::OK, &format!("lesson {} --seed 5 --format {format}", file.name));
 
-            let choices = file.lesson.questions.iter().flat_map(|question| &question.choices);
+            let choices = explained.questions.iter().flat_map(|question| &question.choices);
             let mut solutions: Vec<&str> = choices.map(|choice| choice.explanation.as_str()).collect();
-            solutions.push(&file.lesson.takeaway);
+            solutions.push(&explained.takeaway);
             for text in solutions {
                 let start: String = text.chars().take(30).collect();
                 assert!(!output.out.contains(&start), "{} {format} reveals `{start}`", file.name);
@@ -756,10 +777,7 @@ fn question_without_an_answer_under_modified_parameters_is_skipped() {
     let head_of_line = find_builtin_lesson("head-of-line").unwrap().text;
     dir.write("own.toml", &head_of_line.replace("work_ms = 1000.0", "work_ms = 30.0"));
     let output = dir.run_expecting(exit::OK, "lesson own.toml");
-    assert_contains(
-        &output.out,
-        "Skipped, because it applies only to the unmodified lesson: ",
-    );
+    assert_contains(&output.out, "question 3 is skipped");
 }
 
 #[test]

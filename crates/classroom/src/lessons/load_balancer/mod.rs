@@ -338,7 +338,7 @@ impl LoadBalancer {
             BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / number of servers"),
             BalancingPolicy::LeastConnections => (
                 self.least_connections_fraction(self.error_s()),
-                "the failing server responds fastest, so it gets the most requests",
+                "the sooner the failing server responds, the more requests it gets",
             ),
             policy => (
                 self.hashed_fraction(policy, FAILING_SERVER),

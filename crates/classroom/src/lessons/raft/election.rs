@@ -61,7 +61,7 @@ impl LessonModel for RaftElection {
                 NEXT_TERM,
                 variant,
                 next_leader_term,
-                "after a split vote, the next timeout starts a new term",
+                "another term is needed only if the vote is split",
             );
         }
     }

@@ -193,18 +193,19 @@ impl LessonModel for RaftLogRepair {
         );
 
         let is_elected = votes >= majority(NODES).into();
+        let rationale = if is_elected {
+            "a leader replaces everything after the last entry that matches"
+        } else {
+            "the candidate loses, and no log changes without a leader"
+        };
+
         for (claim, node) in DELETED {
             let deleted = if is_elected {
                 divergent_entries(log_of(node), candidate)
             } else {
                 0
             };
-            claims.add_exact(
-                claim,
-                VARIANT,
-                deleted,
-                "a leader replaces everything after the last entry that matches",
-            );
+            claims.add_exact(claim, VARIANT, deleted, rationale);
         }
     }
 

@@ -12,7 +12,7 @@ mod election;
 mod figure_8;
 mod intro;
 mod log_repair;
-mod node_states;
+pub(super) mod node_states;
 mod replication;
 mod script_results;
 

@@ -5,7 +5,7 @@ use schism::trace::{EventKind, HostId, Role, Trace};
 
 /// The state of one node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct NodeState {
+pub(crate) struct NodeState {
     /// The role, or `None` while the node is down.
     pub role: Option<Role>,
     /// `currentTerm`.
@@ -19,7 +19,7 @@ pub(super) struct NodeState {
 }
 
 /// Returns the state of each node at `time`, starting with `n1`.
-pub(super) fn states_at(trace: &Trace, time: ScenarioTime) -> Vec<NodeState> {
+pub(crate) fn states_at(trace: &Trace, time: ScenarioTime) -> Vec<NodeState> {
     let mut states = vec![NodeState::default(); trace.nodes];
     for event in trace.events.iter().take_while(|event| event.time <= time) {
         // Skip the events of the world, which is host 0, and of the clients.
