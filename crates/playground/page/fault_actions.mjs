@@ -1,6 +1,6 @@
 // The actions available on a node or link at a given time. Each action edits the run configuration, so that the run
 // forks at that time.
-import { faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from "./run_config.mjs";
+import { faultKindName, faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from "./run_config.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { RingTarget } from "#viewer/types/ring.d.ts" */
@@ -94,6 +94,3 @@ export function crashLeaderAction(ms, kinds) {
     edit: (now) => withFault(now, { at_ms: ms, ...first.fault(LEADER) }, stoppingKinds(kinds)),
   };
 }
-
-/** @param {PlannedFault} fault */
-const faultKindName = ({ fault }) => fault.replaceAll("_", " ");

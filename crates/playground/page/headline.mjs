@@ -128,6 +128,20 @@ function buyingInstructions({ scene, sites }) {
 }
 
 /**
+ * Returns a sentence if both of two systems have two leaders at time `t`.
+ * @param {Run[]} runs
+ * @param {number} t
+ */
+function describeLeadersAt(runs, t) {
+  /** @param {Run} run */
+  const hasTwoLeaders = (run) => {
+    const states = [...clusterAt(run, t).states.values()];
+    return states.filter(({ leaderFraction, stop }) => leaderFraction === 1 && !stop).length === 2;
+  };
+  return runs.length === 2 && runs.every(hasTwoLeaders) ? ["Both systems have two leaders."] : [];
+}
+
+/**
  * Returns a short description of the faults that are active at time `t`. A fault on a role can affect a different node
  * in each run, so only sentences that hold for all runs are used.
  * @param {Run[]} runs
@@ -140,7 +154,7 @@ function describeFaultsAt(runs, t) {
       [...networkClaims(cluster), ...stoppedNodeClaims(cluster)].map((claim) => renderClaim(claim, cluster.run).text),
     );
   const common = first.filter((text) => others.every((texts) => texts.includes(text)));
-  if (common.length) return common.join(" ");
+  if (common.length) return [...common, ...describeLeadersAt(runs, t)].join(" ");
 
   const [{ faults, sites, scene }] = runs;
   const active = faults.filter(({ from, until }) => from <= t && t < until);

@@ -1,4 +1,4 @@
-// Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
+// Entry point of the playground: connects the ring player, the configuration form, its fault diagram and the results.
 
 import { createElement } from "#viewer/elements.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
@@ -7,21 +7,24 @@ import { toggleCompileNotice } from "./compile_notice.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import * as engines from "./engine.mjs";
 import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
+import { FaultDiagram } from "./fault_diagram.mjs";
 import { startLessons } from "./lesson.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
-import { drawNetwork } from "./network_diagram.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
 import {
+  activeFaultsAt,
   buildRunRequest,
   createConfig,
   durationOf,
+  faultKindName,
   faultsOf,
   faultTemplates,
   forkConfig,
   formatShortSeconds,
   isBeforeFork,
   isEdited,
+  seatToFeature,
   sitesOf,
   stoppingKinds,
   toEngineConfig,
@@ -67,6 +70,8 @@ let currentRun = null;
 let ringPlayer;
 /** @type {RaftView} */
 let raftView;
+/** @type {FaultDiagram} */
+let faultDiagram;
 
 /** @returns {null} */
 const ignoreError = () => null;
@@ -126,12 +131,8 @@ function renderForm() {
     box.checked = config.systems.includes(box.value);
   }
 
-  /** @param {keyof typeof menus} menu */
-  const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
-  const faulty = drawNetwork(byId("network"), config, faultStartMs(), {
-    onLink: (a, b) => addFault(chosen("link-kind")(a, b)),
-    onNode: (name) => addFault(chosen("node-kind")(name)),
-  });
+  faultDiagram.show(config, faultStartMs());
+  const faulty = activeFaultsAt(config, faultStartMs());
   const drawn =
     faulty.links.size + faulty.nodes.size
       ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`]
@@ -161,6 +162,15 @@ const addFault = (fault) =>
   applyEdit((current) =>
     withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)),
   );
+
+function createFaultDiagram() {
+  /** @param {keyof typeof menus} menu */
+  const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value);
+  return new FaultDiagram(byId("network"), {
+    onLink: (ends) => addFault(chosen("link-kind").fault(...ends)),
+    onNode: (name) => addFault(chosen("node-kind").fault(name)),
+  });
+}
 
 function renderSites() {
   // Do not replace a field while the user is typing in it.
@@ -201,8 +211,7 @@ function renderFaults() {
   byId("faults").replaceChildren(
     ...faultsOf(config).map((fault, index) => {
       // Show the kind and start time until the engine has returned a description.
-      const description =
-        fault.description ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
+      const description = fault.description ?? `${faultKindName(fault)}, from ${formatShortSeconds(fault.at_ms)}`;
       const remove = createElement("button", {
         type: "button",
         textContent: "Remove",
@@ -448,8 +457,7 @@ async function showInRingPlayer(run, display) {
   const original = await decodeOriginal(run.config);
   if (currentRun !== run) return;
   const { config: runConfig } = run;
-  // Feature the seat that the user bought last.
-  ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
+  ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: seatToFeature(runConfig), ...display });
   byId("partings").textContent = describeCommonPrefixes(original, decoded);
   showInRaftView(run, display);
 }
@@ -515,24 +523,10 @@ async function extendCurrentRun() {
   return isExtended;
 }
 
-/** Opens the Raft view. A sale is for beginners, so it is first repeated on the system that follows the Raft paper. */
-async function openRaftView() {
+function openRaftView() {
   ringPlayer.player.stop();
-  const { t } = ringPlayer.view;
-  const { systems } = currentRun.config;
-  const raft = { t, system: "raft-paper" };
-  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system)) {
-    return raftView.open(raft);
-  }
-
-  await updateUrl();
-  isNewEntry = true;
-  loadConfig({ ...currentRun.config, systems: systems.map((system) => (system === "raft" ? raft.system : system)) });
-  return executeRun(config, {
-    t,
-    raft,
-    status: "The same sale, repeated on Raft as in the paper.",
-  });
+  ringPlayer.headline.skip(ringPlayer.view.t);
+  raftView.open({ t: ringPlayer.view.t });
 }
 
 /** @param {RunConfig} runConfig */
@@ -738,6 +732,12 @@ async function describeParity() {
 }
 
 function installListeners() {
+  byId("skip").onclick = (event) => {
+    // Following the link would replace the run in the URL.
+    event.preventDefault();
+    byId("below").scrollIntoView();
+    byId("scenario").focus();
+  };
   byId("scenario").onchange = () => selectScenario(byId("scenario").value);
   byId("crash-leader").onclick = () => {
     const ms = Math.ceil(ringPlayer.view.t);
@@ -803,6 +803,7 @@ async function start() {
     onSeek: () => updateUrl(),
   });
   raftView = createRaftView();
+  faultDiagram = createFaultDiagram();
   installListeners();
 
   const recorded = showRecordedRun();

@@ -44,9 +44,14 @@ export function raftActions(config, run, step, { state, rpc }, kinds) {
   const ms = Math.floor(step.until) + 1;
   if (ms >= durationOf(config)) return [];
   if (rpc) return rpc.receivedIn?.index <= step.index ? [] : [dropAction(run, rpc, kinds)];
+
   const actions = state
-    ? [...nodeActions(config, run, state, ms, kinds), ...partitionActions(config, run, run.name(state.node), ms, kinds)]
-    : [...healActions(config, ms), ...writeActions(run, step, ms)];
+    ? [
+        ...nodeActions(config, run, state, ms, kinds),
+        ...partitionActions(config, run, run.name(state.node), ms, kinds),
+        ...(state.up ? writeActions(`Write to ${run.name(state.node)}`, run, state.node, ms) : []),
+      ]
+    : [...healActions(config, ms), ...writeActions("Submit a write", run, newestLeaderAt(run, step, ms), ms)];
   return actions.map((action) => ({ ...action, ms, outcome: `${action.outcome} at ${formatShortSeconds(ms)}` }));
 }
 
@@ -184,32 +189,42 @@ function dropAction(run, { from, to, kind, name, message, sentIn }, kinds) {
 }
 
 /**
- * A client sends one request at a time, so prefer one that is idle, and then one at the leader's site.
  * @param {Run} run
  * @param {Step} step
  * @param {number} ms
+ */
+const newestLeaderAt = (run, step, ms) =>
+  run.roles.findLast(({ role, term, from }) => role === "leader" && term === step.leaderTerm && from <= ms)?.node;
+
+/**
+ * Returns the action that sends a write to `node`, or to any node if that is undefined. A client sends one request at a
+ * time, so this prefers an idle client, and then one at the node's site.
+ * @param {string} label
+ * @param {Run} run
+ * @param {number | undefined} node
+ * @param {number} ms
  * @returns {RaftAction[]}
  */
-function writeActions(run, step, ms) {
+function writeActions(label, run, node, ms) {
   if (run.operations.some(({ buyer }) => buyer)) return [];
 
-  const leader = run.roles.findLast(
-    ({ role, term, from }) => role === "leader" && term === step.leaderTerm && from <= ms,
-  )?.node;
   /** @param {number} client */
   const isBusy = (client) =>
     run.operations.some((operation) => operation.client === client && operation.planned <= ms && ms < operation.end);
   /** @param {number} client */
-  const isRemote = (client) => run.siteOfClient.get(client) !== run.siteOfHost.get(leader);
+  const isRemote = (client) => run.siteOfClient.get(client) !== run.siteOfHost.get(node);
   /** @param {number} client */
   const cost = (client) => (isBusy(client) ? 2 : 0) + (isRemote(client) ? 1 : 0);
   const [client] = [...run.siteOfClient.keys()].sort((a, b) => cost(a) - cost(b));
   if (client === undefined) return [];
+
+  const verb = isBusy(client) ? "is busy, and queues" : "sends";
+  const receiver = node === undefined ? "" : ` to ${run.name(node)}`;
   return [
     {
-      label: "Submit a write",
-      outcome: `${run.clientName(client)} submits a write`,
-      edit: (current) => withWrite(current, { at_ms: ms, client, node: leader }),
+      label,
+      outcome: `${run.clientName(client)} ${verb} a write${receiver}`,
+      edit: (current) => withWrite(current, { at_ms: ms, client, node }),
     },
   ];
 }

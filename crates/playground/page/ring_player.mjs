@@ -16,6 +16,7 @@ import { buildRun } from "#viewer/run_model.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";
 import { Headline } from "./headline.mjs";
+import { findMoments } from "./story_moments.mjs";
 
 /** @import { PageData } from "#viewer/types/data.d.ts" */
 /** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
@@ -75,7 +76,13 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
   const now = byId("now");
   const all = byId("all-messages");
 
-  const ringPlayer = /** @type {RingPlayer} */ ({ view: new View(1), runs: [], overview: null, steps: null });
+  const ringPlayer = /** @type {RingPlayer} */ ({
+    view: new View(1),
+    runs: [],
+    overview: null,
+    steps: null,
+    moments: [],
+  });
   ringPlayer.player = new Player(ringPlayer.view, { highlights: [], endTime: Infinity }, () => {
     play.textContent = ringPlayer.player.playing ? "Pause" : "Play";
     if (ringPlayer.player.playing) ringPlayer.headline.skip(ringPlayer.view.t);
@@ -145,6 +152,7 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     });
     const { highlights, endTime } = ringPlayer.overview;
     Object.assign(ringPlayer.player, { view, highlights, endTime });
+    ringPlayer.moments = isPlaceholder ? [] : findMoments(runs, ringPlayer.overview);
 
     time.max = String(Math.ceil(view.end));
     const isAnimated = isMotionAllowed() || endTime < Infinity;
@@ -168,11 +176,15 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     );
 
   ringPlayer.step = (direction) => {
-    ringPlayer.player.stop();
-    ringPlayer.headline.skip(ringPlayer.view.t);
     ringPlayer.steps ??= stepTimes(ringPlayer.runs);
-    ringPlayer.view.go(adjacentStepTime(ringPlayer.steps, ringPlayer.view.t, direction));
-    onSeek(ringPlayer.view.t);
+    ringPlayer.seek(adjacentStepTime(ringPlayer.steps, ringPlayer.view.t, direction));
+  };
+
+  ringPlayer.seek = (t) => {
+    ringPlayer.player.stop();
+    ringPlayer.headline.skip(t);
+    ringPlayer.view.go(t);
+    onSeek(t);
   };
 
   /** @param {HTMLElement} button */
@@ -188,6 +200,9 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     ringPlayer.view.set({ speed: selectedSpeed() });
     ringPlayer.player.start();
   };
+  byId("previous").onclick = () => goToPreviousMoment(ringPlayer);
+  byId("next").onclick = () => playToNextMoment(ringPlayer);
+  byId("step-back").onclick = () => ringPlayer.step(-1);
   byId("step").onclick = () => ringPlayer.step(1);
   time.oninput = () => {
     // Read the slider first, because stopping playback resets it to the current time.
@@ -203,15 +218,46 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
 }
 
 /**
+ * Plays to the next moment. If playback is already on its way to a moment, it first skips to that one.
+ * @param {RingPlayer} ringPlayer
+ */
+function playToNextMoment({ player, view, moments, seek }) {
+  if (player.target !== null) seek(player.target);
+
+  const next = moments.find((t) => t > view.t);
+  if (next === undefined) return;
+
+  if (isMotionAllowed()) player.playTo(next);
+  else seek(next);
+}
+
+/** @param {RingPlayer} ringPlayer */
+function goToPreviousMoment({ player, view, moments, seek }) {
+  const previous = moments.findLast((t) => t < view.t) ?? playbackStartTime(player.highlights);
+  if (previous < view.t) seek(previous);
+}
+
+/**
+ * Returns whether a key is meant for the player: it fills most of the window, and no form field has the focus.
+ * @param {KeyboardEvent} event
+ */
+function isPlayerKey({ key, target, ctrlKey, metaKey, altKey }) {
+  if (ctrlKey || metaKey || altKey) return false;
+
+  const focused = /** @type {Element} */ (target);
+  const isInField = focused.matches("input:not(#time), select");
+  const pressesButton = key === " " && focused.matches("button, summary");
+  const isInView = byId("first").getBoundingClientRect().bottom > innerHeight / 2;
+  return isInView && !isInField && !pressesButton;
+}
+
+/**
  * @param {KeyboardEvent} event
  * @param {RingPlayer} ringPlayer
  */
 function handleKey(event, ringPlayer) {
   if (event.key === "Escape") closeMenu();
-
-  const target = /** @type {Element} */ (event.target);
-  const isInPlayer = target === document.body || target.closest("#first");
-  if (event.ctrlKey || event.metaKey || event.altKey || !isInPlayer) return;
+  if (!isPlayerKey(event)) return;
 
   if (/^[1-4]$/.test(event.key)) return ringPlayer.headline.choose(Number(event.key) - 1);
   if (/^[a-z]$/.test(event.key)) return ringPlayer.buyAt(event.key);
@@ -219,10 +265,15 @@ function handleKey(event, ringPlayer) {
     " ": () => ringPlayer.player.toggle(),
     ArrowRight: () => ringPlayer.step(1),
     ArrowLeft: () => ringPlayer.step(-1),
+    PageDown: () => playToNextMoment(ringPlayer),
+    PageUp: () => goToPreviousMoment(ringPlayer),
   }[event.key];
-  // Buttons and the slider handle these keys themselves.
-  if (!act || target.closest("button, input")) return;
+  if (!act) return;
+
   event.preventDefault();
+  closeMenu();
+  // Page Up from further down can leave the player partly hidden.
+  scrollTo({ top: 0 });
   act();
 }
 

@@ -46,11 +46,17 @@ export const stoppingKinds = (kinds) =>
   new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
 
 /**
+ * Returns the kind of a fault in words.
+ * @param {PlannedFault} fault
+ */
+export const faultKindName = ({ fault }) => fault.replaceAll("_", " ");
+
+/**
  * Returns a fault without the fields that the engine derived, in the form that the engine accepts.
  * @param {PlannedFault} planned
  * @returns {PlannedFault}
  */
-export const withoutDerivedFields = ({ description, links, nodes, origin, ...fault }) => fault;
+export const withoutDerivedFields = ({ description, links, blocked_links, nodes, origin, ...fault }) => fault;
 
 /**
  * Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited.
@@ -185,7 +191,7 @@ export function withFault(config, fault, stoppingKindNames) {
       ? `${fault.target} is already stopped`
       : "the same fault is already active";
     throw new Error(
-      `${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${other.fault.replaceAll("_", " ")}): remove that fault or choose another time`,
+      `${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${faultKindName(other)}): remove that fault or choose another time`,
     );
   }
   return { ...config, faults: [...faultsOf(config).map(withoutDerivedFields), fault].sort(byStartTime) };
@@ -197,6 +203,17 @@ export function withFault(config, fault, stoppingKindNames) {
  * @param {Purchase} purchase
  */
 export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(config.purchases ?? []), purchase] });
+
+/**
+ * Returns the seat that the user bought last, unless that was before the first fault. Featuring that seat would hide the
+ * sales during the fault.
+ * @param {RunConfig} config
+ */
+export function seatToFeature(config) {
+  const purchase = config.purchases?.at(-1);
+  const firstFaultMs = faultsOf(config)[0]?.at_ms ?? 0;
+  return purchase && purchase.at_ms >= firstFaultMs ? purchase.key : undefined;
+}
 
 /**
  * Returns the configuration with a write, `{ at_ms, client, node }`, added. Keeps the faults, which may depend on the writes.
@@ -273,14 +290,16 @@ export function withFaultEnd(config, index, at_ms) {
 }
 
 /**
- * Returns the configuration with a different number of nodes or clients at the site `index`.
+ * Returns the configuration with a different number of nodes or clients at the site `index`. Its run differs from the
+ * start and numbers its hosts differently, so it is not a fork and has no added purchases or writes.
  * @param {RunConfig} config
  * @param {number} index
  * @param {Partial<SiteConfig>} change
+ * @returns {RunConfig}
  */
 export function withSite(config, index, change) {
   const sites = sitesOf(config).map((site, other) => (other === index ? { ...site, ...change } : site));
-  return { ...config, sites };
+  return { ...config, sites, purchases: null, writes: null, fork: null };
 }
 
 /**
@@ -323,8 +342,8 @@ export const forkConfig = (config, at_ms) => ({ ...config, fork: { at_ms, origin
 export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?0+$/, "")} s`;
 
 /**
- * Returns the links (keyed by their sorted node names) and nodes that have an active fault at `at_ms`. `others` are
- * the active faults that have no known links or nodes, such as a fault on the leader.
+ * Returns the faults that are `active` at `at_ms`, and their links (keyed by their sorted node names) and nodes.
+ * `others` are the active faults that have no known links or nodes, such as a fault on the leader.
  * @param {RunConfig} config
  * @param {number} at_ms
  */
@@ -338,5 +357,5 @@ export function activeFaultsAt(config, at_ms) {
     for (const ends of fault.links ?? []) links.set([...ends].sort().join(" "), fault);
     for (const node of fault.nodes ?? []) nodes.set(node, fault);
   }
-  return { links, nodes, others: active.filter((fault) => !fault.links?.length && !fault.nodes?.length) };
+  return { active, links, nodes, others: active.filter((fault) => !fault.links?.length && !fault.nodes?.length) };
 }

@@ -33,6 +33,8 @@ export class Player {
     this.onToggle = onToggle;
     /** @type {number | null} */
     this.last = null;
+    /** @type {number | null} The time at which this playback stops, in place of `endTime`. */
+    this.target = null;
   }
 
   get playing() {
@@ -49,8 +51,18 @@ export class Player {
     requestAnimationFrame((now) => this.frame(now));
   }
 
+  /**
+   * Plays until the time `target`.
+   * @param {number} target
+   */
+  playTo(target) {
+    this.target = target;
+    this.start();
+  }
+
   stop() {
     if (!this.playing) return;
+    this.target = null;
     this.last = null;
     this.view.set({ playing: false });
     this.onToggle();
@@ -67,8 +79,10 @@ export class Player {
     const before = this.view.t;
     if (isMotionAllowed()) this.move(Math.min(MAX_FRAME_MS, Math.max(0, now - this.last)), now);
     else if (now - this.last >= STILL_DURATION_MS) this.skip(now);
-    const hasReachedEnd = before < this.endTime && this.view.t >= this.endTime;
-    if (hasReachedEnd) this.view.go(this.endTime);
+
+    const end = this.target ?? this.endTime;
+    const hasReachedEnd = before < end && this.view.t >= end;
+    if (hasReachedEnd) this.view.go(end);
     if (hasReachedEnd || this.view.t >= this.view.end) this.stop();
     else requestAnimationFrame((next) => this.frame(next));
   }

@@ -5,12 +5,12 @@
 // ordered by their causes, and the state at a step is the result of all events of the steps up to it. This preserves the
 // order of each node's events, and a message is never received before it is sent.
 import { lowerBound } from "#viewer/decode.mjs";
-import { StateReplay } from "#viewer/node_state.mjs";
+import { isSameEntry, StateReplay } from "#viewer/node_state.mjs";
 import { collectRpcs, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { RaftNarrator } from "#viewer/raft_sentences.mjs";
 
 /** @import { Certificate } from "#viewer/types/data.d.ts" */
-/** @import { Events, Fault, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { Events, Fault, NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
 /** @import { RaftPosition, Rpc, Step } from "#viewer/types/raft.d.ts" */
 
 const RAFT_STATE_EVENTS = new Set([
@@ -67,6 +67,7 @@ export function newestLeader(states) {
  *   are complete, in ms
  * - `events` (indexes into the trace), and the messages that it `received` and `sent`
  * - `sentence`, `details`, `isWarning` and `isElection` (see `RaftNarrator`), and `isIdle` for a heartbeat without effect
+ * - `isMoment` if a presenter would stop at it
  * - the active `faults`, the `leaderTerm` of the newest leader, and the `violations` that became certain
  */
 export class RaftSteps {
@@ -150,6 +151,7 @@ export class RaftSteps {
       for (const rpc of step.sent) rpc.sentIn = step;
       for (const rpc of step.received) rpc.receivedIn ??= step;
       Object.assign(step, this.narrator.describe(step, before, states));
+      step.isMoment = step.node === 0 || isMajorChange(this.run, before, states.get(step.node));
     });
   }
 
@@ -199,6 +201,28 @@ export class RaftSteps {
     step.isIdle = false;
     return step;
   }
+}
+
+/**
+ * Returns whether a node has crashed or restarted, gained or lost the leadership, or deleted an entry, or whether it is
+ * a leader that has appended or committed a client's command.
+ * @param {Run} run
+ * @param {NodeState} before
+ * @param {NodeState} after
+ */
+function isMajorChange({ byRequestId }, before, after) {
+  const wasLeader = raftRoleOf(before) === "leader";
+  const isLeader = raftRoleOf(after) === "leader";
+  const hasCrashedOrRestarted = before.up !== after.up && before.term > 0;
+  if (wasLeader !== isLeader || hasCrashedOrRestarted) return true;
+
+  const last = before.log.length - 1;
+  const hasDeleted = last > after.purged && before.log[last] && !isSameEntry(before.log[last], after.log[last]);
+  if (hasDeleted) return true;
+
+  const appended = after.log.slice(before.log.length);
+  const committed = after.log.slice((before.committed ?? 0) + 1, (after.committed ?? 0) + 1);
+  return isLeader && [...appended, ...committed].some((entry) => byRequestId.has(entry?.requestId));
 }
 
 /**

@@ -21,7 +21,12 @@ const MOVE_REPORT_DELAY_MS = 150;
 const MAX_LISTED = 3;
 
 const OPENRAFT_NOTE =
-  "openraft differs from the paper: a node may vote twice in one term, a log may hold entries of two leaders of one term, and logs start at index 0.";
+  "Unlike the paper, openraft has pre-vote: unless its timeout is forced, a node raises its term only if it can win. " +
+  "It has a lease: followers of a live leader deny votes, and a leader in a minority soon stops appending. " +
+  "A node may vote twice in one term, so a term may have two leaders. Logs start at index 0.";
+const PAPER_NOTE =
+  "raft-paper has no pre-vote and no lease, unlike the system raft: in a minority, candidates keep raising their " +
+  "terms, and a leader keeps appending.";
 const NEXT_INDEX_NOTE =
   "nextIndex can exceed matchIndex + 1: it starts as a guess, and a leader may advance it as it sends entries, before the reply (pipelining).";
 const SLIDER_KEY = "Colour: the leader's term. Grey: no leader.";
@@ -105,10 +110,15 @@ export class RaftView {
       cluster: part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
       logs: part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }),
       key: part("key", "div"),
+      note: part("note", "p"),
       panel: part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" }),
-      back: button("back", "\u2190 Previous", () => this.move(-1)),
       play: button("play", "Play", () => this.togglePlayback()),
-      forward: button("forward", "Next \u2192", () => this.move(1)),
+      previous: button("previous-moment", "Previous", () => this.goToPreviousMoment(), {
+        title: "Previous moment (Page Up)",
+      }),
+      next: button("next-moment", "Next", () => this.goToNextMoment(), { title: "Next moment (Page Down)" }),
+      back: button("back", "\u2190 Step", () => this.move(-1), { "aria-label": "Step back" }),
+      forward: button("forward", "Step \u2192", () => this.move(1), { "aria-label": "Step forward" }),
       marks: part("marks", "div", { "aria-hidden": "true" }),
       slider: part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: seek }),
       caption: part("caption", "p"),
@@ -129,13 +139,15 @@ export class RaftView {
     const group = (name, ...children) => buildElement("div", { class: `raft-${name}` }, ...children);
 
     const head = group("head", parts.title, parts.status, parts.systems, parts.actions, buttons, parts.close);
-    const side = group("side", parts.logs, parts.key, parts.panel);
+    const side = group("side", parts.logs, parts.key, parts.panel, parts.note);
     const track = group("track", parts.marks, parts.slider, parts.caption);
     const heartbeats = buildElement("label", {}, parts.idle, " Heartbeats");
     const controls = group(
       "controls",
-      parts.back,
       parts.play,
+      parts.previous,
+      parts.next,
+      parts.back,
       parts.forward,
       track,
       parts.time,
@@ -225,6 +237,7 @@ export class RaftView {
     );
 
     this.renderSlider();
+    this.parts.note.textContent = describeImplementation(this.model);
     this.parts.violation.hidden = !run.outcome.violations.length;
     this.go(this.model.find(position));
   }
@@ -250,6 +263,23 @@ export class RaftView {
     this.stopPlayback();
     if (direction > 0 && !this.adjacentStep(1)) this.extend(() => this.move(1));
     else this.go(this.adjacentStep(direction));
+  }
+
+  get moments() {
+    return this.visible.filter((step) => step.isMoment || markOf(step));
+  }
+
+  /** Goes to the next moment or, after the last, to the next step. */
+  goToNextMoment() {
+    this.stopPlayback();
+    const next = this.moments.find(({ index }) => index > this.step.index);
+    if (next) this.go(next);
+    else this.move(1);
+  }
+
+  goToPreviousMoment() {
+    this.stopPlayback();
+    this.go(this.moments.findLast(({ index }) => index < this.step.index) ?? this.visible[0]);
   }
 
   /**
@@ -314,6 +344,8 @@ export class RaftView {
     const act = {
       ArrowRight: () => this.move(1),
       ArrowLeft: () => this.move(-1),
+      PageDown: () => this.goToNextMoment(),
+      PageUp: () => this.goToPreviousMoment(),
       " ": () => this.togglePlayback(),
       Home: () => this.go(this.visible[0]),
       End: () => this.go(this.visible.at(-1)),
@@ -379,10 +411,7 @@ export class RaftView {
       ...(rpcs.length ? buildRpcKeys() : []),
       buildUnreportedKey(model),
     ];
-    parts.key.replaceChildren(
-      buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys),
-      model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "",
-    );
+    parts.key.replaceChildren(buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys));
 
     const selected = selectedRpcs
       ? this.buildRpcDetails(selectedRpcs)
@@ -447,6 +476,8 @@ export class RaftView {
     parts.time.textContent = formatSeconds(step.t);
     parts.back.disabled = !this.adjacentStep(-1);
     parts.forward.disabled = !this.adjacentStep(1) && !this.openEndMs;
+    parts.previous.disabled = parts.back.disabled;
+    parts.next.disabled = parts.forward.disabled;
     parts.election.disabled = !this.nextElection();
   }
 
@@ -482,11 +513,11 @@ export class RaftView {
   buildHints(states) {
     const isAhead = [...(newestLeader(states)?.progress.values() ?? [])].some(({ next, match }) => next > match + 1);
     const purpose = this.getActions
-      ? "Select a node to crash it, time it out or partition it, or a message to drop it."
+      ? "Select a node for its actions, such as a crash or a partition, or a message to drop it."
       : "Select a node or a message for details.";
     const usage = matchMedia("(pointer: coarse)").matches
       ? purpose
-      : `${purpose} \u2190 and \u2192 step, and the space bar plays.`;
+      : `${purpose} \u2190 and \u2192 step, Page Down skips to the next moment, and the space bar plays.`;
     return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) =>
       buildElement("p", { class: "raft-hint" }, text),
     );
@@ -564,6 +595,15 @@ export class RaftView {
       ),
     ];
   }
+}
+
+/**
+ * Returns the note on how a run's implementation of Raft differs from others, or "" if there is none.
+ * @param {RaftSteps} model
+ */
+function describeImplementation({ run, narrator }) {
+  if (narrator.isOpenraft) return OPENRAFT_NOTE;
+  return run.system === "raft-paper" ? PAPER_NOTE : "";
 }
 
 /**

@@ -57,7 +57,7 @@ async function assertRingsAreReadable(page, times) {
   for (const ms of times) {
     await page.locator("#time").fill(String(ms));
     await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-    const rings = await page.locator(".ground").evaluateAll((all) =>
+    const rings = await page.locator(".ring .ground").evaluateAll((all) =>
       all.map((ground) => ({
         area: { width: ground.clientWidth, height: ground.clientHeight },
         labels: [...ground.querySelectorAll("text")].map((label) => {
@@ -103,17 +103,20 @@ for (const screen of Object.keys(SCREENS)) {
   testWithEngine("wasm", `the first screen and a fork are readable on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen);
     await page.waitForSelector("#crash-leader:enabled");
-    const parts = page.locator(".headline, .ring > *, .player > *");
+    const parts = page.locator(".headline, .ring > *, .player > :visible");
     await saveScreenshot(page, "first-screen");
     await assertShareScreen(page, parts);
-    await assertRingsAreReadable(page, [7000, 8500, 9600, 12_000, 15_000, 18_000, 4400]);
-    assert.equal(/press E or W/.test(await page.locator(".vote").textContent()), screen === "projector");
+    for (const ms of [4000, 4500, 7000, 8800, 12_000, 13_480, 18_000, 2500]) {
+      await assertRingsAreReadable(page, [ms]);
+      await assertShareScreen(page, parts);
+    }
+    assert.equal(/press W or E/.test(await page.locator(".vote").textContent()), screen === "projector");
     await page.click("#crash-leader");
     await page.getByRole("button", { name: "Pause" }).waitFor();
-    await assertRingsAreReadable(page, [5000, 6000, 9600, 18_000, 7300]);
+    await assertRingsAreReadable(page, [5000, 6000, 9600, 18_000, 3900]);
     assert.match(
       await page.locator('[data-system="dual-primary"] .caption').textContent(),
-      /^n2 has taken over: .* before the standby, n4/,
+      /^n2 has taken over: .* before the standby, n3/,
     );
     await saveScreenshot(page, "fork");
     await assertShareScreen(page, parts);
@@ -135,49 +138,41 @@ for (const screen of Object.keys(SCREENS)) {
     },
   );
 
-  testWithEngine(
-    "wasm",
-    `each paragraph of the first lesson is beside its diagram on a ${screen}`,
-    async (engine, t) => {
-      const page = await open(t, engine, screen, "#lesson=raft-intro");
-      const frame = page.frameLocator(".replay iframe");
-      await frame.locator(".raft-sentence").waitFor();
-      await saveScreenshot(page, "intro-1");
-      for (let paragraph = 2; paragraph <= 7; paragraph++) {
-        await page.getByRole("button", { name: "Continue" }).click();
-        await saveScreenshot(page, `intro-${paragraph}`);
-        await assertShareScreen(page, page.locator(".guide"), frame.locator(".raft-logs, .raft-node"));
-      }
-      for (const question of await page.locator("fieldset").all()) await question.getByRole("radio").first().check();
-      await page.getByRole("button", { name: "Predict, then run" }).click();
-      await page.getByText(/^Results: /).waitFor();
-    },
-  );
-
-  testWithEngine("wasm", `the lesson on log repair shows all logs and nodes on a ${screen}`, async (engine, t) => {
-    const page = await open(t, engine, screen, "#lesson=raft-log-repair");
-    const frame = page.frameLocator(".replay iframe");
-    await frame.locator(".raft-sentence").waitFor();
-    const diagram = frame.locator(".raft-sentence, .raft-logs, .raft-node, .raft-rpc, .raft-controls");
-    await page.locator(".replay").evaluate((replay) => replay.scrollIntoView());
-    await saveScreenshot(page, "log-repair");
-    await assertShareScreen(page, diagram);
-    assert.equal(
-      await frame.locator(".raft-logs").evaluate((logs) => logs.scrollWidth - logs.clientWidth),
-      0,
-      "no entry is scrolled out of view",
-    );
-    for (const question of screen === "projector" ? await page.locator("fieldset").all() : []) {
-      await question.evaluate((element) => element.scrollIntoView({ block: "nearest" }));
-      await assertShareScreen(page, question, diagram);
+  testWithEngine("wasm", `each step of the first lesson is beside its picture on a ${screen}`, async (engine, t) => {
+    const page = await open(t, engine, screen, "#lesson=raft-intro");
+    const firstQuestion = 8;
+    for (let step = 1; step <= firstQuestion; step++) {
+      await saveScreenshot(page, `intro-${step}`);
+      await assertShareScreen(page, page.locator(".step, .go"), page.locator(".pictures svg"));
+      await page.getByRole("button", { name: "Continue" }).click();
     }
   });
 }
 
+test("every lesson opens with a short step beside its picture or evidence on a projector", async (t) => {
+  const page = await open(t, "native", "projector", "#lessons");
+  const lessons = await page
+    .locator("ol.lessons a")
+    .evaluateAll((links) => links.map((link) => [link.getAttribute("href"), link.textContent]));
+  assert.ok(lessons.length > 0);
+
+  for (const [hash, title] of lessons) {
+    await page.goto(fixture.addressOf("native") + hash);
+    await page.getByRole("heading", { name: title }).waitFor({ timeout: 120_000 });
+    const picture = page.locator(".stage :is(svg, tbody tr):visible").first();
+    await picture.waitFor();
+
+    await saveScreenshot(page, hash.replace("#lesson=", "lesson-"));
+    await assertShareScreen(page, page.locator(".step, .go"), picture);
+    const text = await page.locator(".step").innerText();
+    assert.ok(text.split(/\s+/).length <= 60, text);
+  }
+});
+
 test("the game's buttons and results stay on the projector with 100 players", async (t) => {
   const server = await servePlayground("--class", "--address", "127.0.0.1");
   t.after(server.stop);
-  const { page } = await visit(fixture.browser, `${server.address}class`, SCREENS.projector);
+  const { page } = await visit(fixture.browser, `${server.address}game`, SCREENS.projector);
   await page.click("#bots");
   await page.click("#keyboard");
   const pressed = page.locator("#keyboard[aria-pressed=true]");
@@ -201,12 +196,12 @@ test("the game's buttons and results stay on the projector with 100 players", as
   await page.getByText("Players: 100").waitFor();
   await assertFits("game-joining", "#qr", ".people");
   assert.equal(backgrounds[0], backgrounds[1], "a pressed button keeps its colour under the pointer");
-  await page.click("#begin");
-  await page.click("#cable:enabled");
+  await page.click("#begin-dual-primary");
+  await page.click("#cable");
   await waitUntil(page, () => /was sold twice/.test(document.getElementById("twice").textContent), null, 60_000);
-  await assertFits("game-selling", "#twice", "#cable", ".servers", ".people");
+  await assertFits("game-selling", "#twice", "#cable", "#servers", ".people");
   await page.click("#end");
-  await page.click("#raft");
+  await page.click("#replay");
   await page.getByText(/^Sold twice/).waitFor();
   await assertFits("game-results", "tfoot", "#why");
 });
@@ -216,6 +211,7 @@ testWithEngine("wasm", "the sale of a class with long names is readable on a pho
   const toml = fs
     .readFileSync(new URL("../../../../sims/seat-14c.toml", import.meta.url), "utf8")
     .replaceAll("clients = 3", "clients = 6")
+    .replace("client = 5", "client = 11")
     .replace(/clients = \[.*/, `clients = ${JSON.stringify(names)}`);
   const page = await open(t, engine, "phone", await encodeShareLink({ toml, seed: 7 }, ["dual-primary", "raft"]));
   await page.waitForSelector("#crash-leader:enabled");

@@ -55,7 +55,7 @@ const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeo
 /** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
 async function assertFitsScreen(page, viewport, below) {
   const boxes = await page
-    .locator(".ground svg")
+    .locator(".ring svg")
     .evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
   const [first, second] = boxes;
   assert.equal(boxes.length, 2);
@@ -165,11 +165,11 @@ for (const viewport of SCREENS) {
       assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
       await page.keyboard.press("2");
       assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
-      assert.equal(await headline(page), "East and west sell the same seats.");
+      assert.equal(await headline(page), "West and east sell the same seats.");
       await seek(page, 9800);
-      assert.equal(await headline(page), "The network is partitioned.");
+      assert.equal(await headline(page), "The network is partitioned. Both systems have two leaders.");
       assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
-      await seek(page, 15_980);
+      await seek(page, 13_480);
       assert.equal(await headline(page), VERDICT);
       assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
       assert.equal(
@@ -210,13 +210,73 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
     first,
   );
   // Seek near the end to keep the test fast.
-  await seek(page, 15_000);
+  await seek(page, 13_200);
   await page.click("#play");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
   assert.deepEqual(await headline(page), VERDICT);
   assert.equal(await page.locator(".vote").textContent(), "You predicted: Raft. That was incorrect. ");
-  assert.ok((await currentTime(page)) < 17_000);
+  assert.ok((await currentTime(page)) < 14_000);
   assert.deepEqual(errors, []);
+  await context.close();
+});
+
+testWithEngine(
+  "native",
+  "Page Down and Page Up move through the story, whichever button has the focus",
+  async (engine) => {
+    const { page, context } = await start(engine);
+    const startTime = await currentTime(page);
+    const story = [
+      /Cem has a receipt for 14A/,
+      /The network is partitioned/,
+      /Ana's purchase is on only 2 of 5 servers.*Ana has a receipt/,
+      /n1 and n3 both act as primary/,
+      /Both systems have two leaders/,
+      /Ben has a receipt.*Seat 14C is sold twice/,
+      /Who has seat 14C\?/,
+      /n1 and n2 have deleted Ana's purchase.*The later write wins/,
+      /Raft sold no seat twice/,
+    ];
+    await page.focus("#copy-link");
+    for (const moment of story) {
+      assert.doesNotMatch(await page.locator("#opening").textContent(), moment);
+      await page.keyboard.press("PageDown");
+      await waitForRedraw(page);
+      assert.match(await page.locator("#opening").textContent(), moment);
+    }
+    assert.equal(await page.evaluate(() => scrollY), 0);
+
+    for (const _ of story) await page.keyboard.press("PageUp");
+    assert.equal(await currentTime(page), startTime);
+    await page.keyboard.press("ArrowRight");
+    assert.ok((await currentTime(page)) > startTime);
+    await context.close();
+  },
+);
+
+testWithEngine("native", "Next plays to a moment and stops, and a second click skips ahead", async (engine) => {
+  const { page, context } = await start(engine, { reducedMotion: "no-preference" });
+  await page.dblclick("#next");
+  await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
+  assert.equal(await currentTime(page), 4000);
+  await page.click("#previous");
+  assert.equal(await currentTime(page), 2300);
+  await context.close();
+});
+
+testWithEngine("native", "keys have their usual effect in form fields and further down the page", async (engine) => {
+  const { page, context } = await start(engine);
+  const startTime = await currentTime(page);
+  await page.locator("#seed").evaluate((field) => field.focus({ preventScroll: true }));
+  await page.keyboard.press("ArrowRight");
+  assert.equal(await currentTime(page), startTime);
+
+  await page.locator("#skip").press("Enter");
+  await page.focus("#clear");
+  const top = await page.evaluate(() => scrollY);
+  await page.keyboard.press("PageDown");
+  await waitUntil(page, (before) => scrollY > before, top);
+  assert.equal(await currentTime(page), startTime);
   await context.close();
 });
 
@@ -241,7 +301,7 @@ testWithEngine("wasm", "a key press buys the seat on sale, forks the run and upd
     /raft: both runs have the same \d+ events until 10 s\. dual-primary: both runs have the same \d+ events until 10 s/,
   );
   await seek(page, 11_500);
-  assert.equal(await caption(page, "dual-primary"), "Seat 14D is sold twice: to Eva and Finn.");
+  assert.equal(await caption(page, "dual-primary"), "Seat 14D is sold twice: to Cem and Finn.");
   await page.click("#step");
   await waitUntil(page, () => location.hash.includes("purchases="));
   assert.deepEqual(errors, []);
@@ -323,14 +383,14 @@ testWithEngine(
   async (engine) => {
     const { page, context, errors } = await start(engine);
     const original = await digests(page);
-    await seek(page, 5000);
+    await seek(page, 3000);
     await triggerRun(page, () => page.click("#crash-leader"));
-    await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
-    // The headline must match these runs, in which east cannot sell after its first server crashes.
-    await seek(page, 5500);
+    await page.locator("#faults").getByText("crash of @leader, from 3.000 s").waitFor();
+    // The headline must match these runs, in which the leader crashes before the partition.
+    await seek(page, 3500);
     assert.equal(await headline(page), "n1 has crashed.");
     assert.match(await caption(page, "raft"), /The leader, n1 \(term 1\), has crashed\..*election/i);
-    await seek(page, 21_000);
+    await seek(page, 18_000);
     const violated = await page
       .locator("#verdicts li")
       .evaluateAll((items) => items.map(({ className }) => className === "violation"));
@@ -390,6 +450,9 @@ test("the ring player can be used by keyboard alone", async () => {
     "Raft: Ana wants a seat",
     "play",
     "slow",
+    "previous",
+    "next",
+    "step-back",
     "step",
     "time",
     "all-messages",
@@ -397,7 +460,7 @@ test("the ring player can be used by keyboard alone", async () => {
   ]) {
     assert.ok(reached.has(item), item);
   }
-  await page.evaluate(() => /** @type {HTMLElement} */ (document.activeElement).blur());
+  await page.focus("#explore-raft");
   const at = await currentTime(page);
   await page.keyboard.press("ArrowRight");
   assert.ok((await currentTime(page)) > at);

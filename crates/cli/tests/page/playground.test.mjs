@@ -45,8 +45,8 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
   const { page, context, errors, requests } = await open(engine);
   await page.fill("#at-s", "8.5");
   await page.fill("#for-s", "3");
-  await page.getByRole("button", { name: "the node n2", exact: true }).click();
-  await page.getByRole("button", { name: /^the link n4 to n5/ }).click();
+  await page.getByRole("button", { name: "Network: node n2", exact: true }).click();
+  await page.getByRole("button", { name: "Network: link n4 – n5" }).click();
   assert.equal(await page.locator("#faults li").count(), 3);
   // The engine supplies the description of the new fault.
   await page.getByText("crash of n2, from 8.500 s to 11.500 s").waitFor();
@@ -93,10 +93,10 @@ testWithEngine("native", "a fork is identical to the original run up to the fork
     "the partition starts before the fork",
   );
   await page.fill("#at-s", "5");
-  await page.getByRole("button", { name: "the node n1", exact: true }).click();
+  await page.getByRole("button", { name: "Network: node n1", exact: true }).click();
   assert.match(await page.locator("#refused").textContent(), /cannot add a fault before the fork/);
   await page.fill("#at-s", "9");
-  await page.getByRole("button", { name: "the node n1", exact: true }).click();
+  await page.getByRole("button", { name: "Network: node n1", exact: true }).click();
   await run(page);
   const partings = await page.locator("#partings").textContent();
   for (const system of ["raft", "dual-primary"]) {
@@ -129,12 +129,12 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
     await page.locator("#forking").textContent(),
     new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`),
   );
-  await page.getByRole("button", { name: "the node n2", exact: true }).click();
+  await page.getByRole("button", { name: "Network: node n2", exact: true }).click();
   await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
   assert.equal(await page.locator("#description").isVisible(), false);
   // A crashed node cannot be crashed again.
   const count = await page.locator("#faults li").count();
-  await page.getByRole("button", { name: /^the node n2/ }).click();
+  await page.getByRole("button", { name: /^Network: node n2/ }).click();
   assert.match(await page.locator("#refused").textContent(), /n2 is already stopped from .* \(crash\)/);
   assert.equal(await page.locator("#faults li").count(), count);
   await run(page);
@@ -199,7 +199,7 @@ test("an invalid configuration shows an error before and after Run is pressed", 
 
 test("a saved scenario can be reopened", async () => {
   const { page, context } = await open("native");
-  await page.getByRole("button", { name: "the node n3", exact: true }).click();
+  await page.getByRole("button", { name: "Network: node n3", exact: true }).click();
   await page.getByText(/crash of n3/).waitFor();
   await run(page);
   const first = await digests(page);
@@ -232,16 +232,38 @@ test("every link and node can be reached and activated by keyboard", async () =>
   for (let press = 0; press < 40; press += 1) {
     await page.keyboard.press("Tab");
     reached.add(
-      await page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id),
+      await page.evaluate(
+        () => document.activeElement.getAttribute("aria-label") ?? document.activeElement.textContent,
+      ),
     );
   }
-  for (const label of ["the link west – east", "the node n1", "the node n5"]) assert.ok(reached.has(label), label);
-  assert.equal([...reached].filter((label) => label.startsWith("the link n")).length, 10);
-  await page.getByRole("button", { name: "the node n5", exact: true }).focus();
+  for (const label of ["Link west – east", "Network: node n1", "Network: node n5"])
+    assert.ok(reached.has(label), label);
+  assert.equal([...reached].filter((label) => label.startsWith("Network: link n")).length, 10);
+  await page.getByRole("button", { name: "Network: node n5", exact: true }).focus();
   await page.keyboard.press("Enter");
   await page.getByText(/crash of n5/).waitFor();
   const focused = await page.evaluate(() => document.activeElement.getAttribute("aria-label"));
-  assert.match(focused, /^the node n5/, "redrawing the diagram preserves the focus");
+  assert.match(focused, /^Network: node n5/, "redrawing the diagram preserves the focus");
+  await context.close();
+});
+
+test("the form draws a partition of sites as a partition, and added latency as a label", async () => {
+  const { page, context } = await open("native");
+  await waitUntilIdle(page);
+  const picture = page.locator("#network svg");
+  const link = page.getByRole("button", { name: "Link west – east" });
+
+  await page.click("#clear");
+  await page.selectOption("#link-kind", "add 100 ms latency");
+  await link.press("Enter");
+  await picture.getByText("latency, 6 links").waitFor();
+  assert.doesNotMatch(await picture.getAttribute("aria-label"), /partition|down/);
+  assert.ok(await link.evaluate((button) => button === document.activeElement));
+
+  await page.selectOption("#link-kind", "partition link");
+  await link.click();
+  await picture.getByText("partition").waitFor();
   await context.close();
 });
 

@@ -81,6 +81,7 @@ testWithEngine(
     assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), [
       "Crash n1",
       "Partition n1 from the others",
+      "Write to n1",
     ]);
     await fork(page, "Crash n1");
     await stepUntil(page, /^n1 crashes/);
@@ -123,14 +124,20 @@ testWithEngine(
   },
 );
 
-testWithEngine("wasm", "the actions work in the Raft view of another run", async (engine) => {
+testWithEngine("wasm", "the Raft view shows the run of the rings, and its actions work there", async (engine) => {
   const { page, context, errors } = await fixture.visit(engine, {
     hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1",
     viewport,
   });
   await page.getByRole("button", { name: "Raft view" }).click();
-  await page.getByRole("button", { name: "raft-paper", pressed: true }).waitFor();
-  assert.doesNotMatch(await page.locator("#raft").textContent(), /not reported/i);
+  await page.getByRole("button", { name: "raft", exact: true, pressed: true }).waitFor();
+  assert.equal(await page.locator("#runs button").count(), 1);
+
+  for (let press = 0; press < 7; press++) await page.keyboard.press("PageDown");
+  assert.match(await sentenceOf(page), /^n5 commits index 4: it is known to be on 3 of 5 nodes/);
+  for (let press = 0; press < 5; press++) await page.keyboard.press("PageUp");
+  assert.match(await sentenceOf(page), /^n1 commits index 2/);
+
   assert.equal(await page.getByRole("button", { name: "Submit a write" }).count(), 0, "a sale has only purchases");
   await page.click('[data-key="node 5"]');
   await page.getByRole("button", { name: "Time out n5" }).click();
@@ -175,6 +182,48 @@ testWithEngine(
     await stepUntil(page, /^n1 steps down/);
     await page.locator(".raft-slider").fill(position);
     assert.deepEqual(await screenOf(page), early);
+    assert.deepEqual(errors, []);
+    await context.close();
+  },
+);
+
+testWithEngine(
+  "native",
+  "a write to a stale leader reaches two of five nodes, and is deleted later",
+  async (engine) => {
+    const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
+    const currentSeconds = async () => parseFloat(await page.locator(".raft-time").textContent());
+    const termsOfLogs = () =>
+      page
+        .locator(".raft-logs tbody tr")
+        .evaluateAll((rows) =>
+          rows.map((row) => [...row.querySelectorAll(".entry")].map(({ textContent }) => textContent).join("")),
+        );
+    const actOn = async (node, label) => {
+      await page.click(`[data-key="node ${node}"]`);
+      await fork(page, label);
+    };
+
+    await page.getByText(/^raft-paper has no pre-vote/).waitFor();
+    await stepUntil(page, /^n1 commits index 3/);
+    await actOn(1, "Partition n1 from the others");
+    await actOn(2, "Move n2 to the other side");
+    await stepUntil(page, /^n3 becomes the leader of term 2/);
+
+    const sentAt = await currentSeconds();
+    await actOn(1, "Write to n1");
+    await actOn(3, "Write to n3");
+    await stepUntil(page, /^n3 commits index 5/);
+    assert.ok((await currentSeconds()) < sentAt + 1, "the second write does not wait for the first");
+
+    await page.keyboard.press("End");
+    for (let press = 0; press < 10; press++) await page.keyboard.press("ArrowLeft");
+    assert.deepEqual(await termsOfLogs(), ["1111", "1111", "11122", "11122", "11122"]);
+
+    await fork(page, "Heal the partition");
+    await stepUntil(page, /^n1 deletes index 4/);
+    await page.keyboard.press("End");
+    assert.deepEqual(await termsOfLogs(), Array(5).fill("11122"));
     assert.deepEqual(errors, []);
     await context.close();
   },

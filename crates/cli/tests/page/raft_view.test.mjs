@@ -59,8 +59,9 @@ test("a message opens its fields, and state that was not reported is not shown",
   assert.equal(await page.getByText("timer not reported").count(), 9);
   assert.match(
     await page.locator(".raft-key").textContent(),
-    /Not reported: election timers, nextIndex and matchIndex.*vote twice in one term/,
+    /Not reported: election timers, nextIndex and matchIndex/,
   );
+  assert.match(await page.locator(".raft-note").textContent(), /pre-vote.*lease.*vote twice in one term/);
   await context.close();
 });
 

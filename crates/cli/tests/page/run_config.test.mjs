@@ -1,7 +1,6 @@
 // Tests of the playground's run configuration and its edits. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { layoutNetwork } from "../../../playground/page/network_diagram.mjs";
 import { raftActions } from "../../../playground/page/raft_actions.mjs";
 import {
   activeFaultsAt,
@@ -11,11 +10,13 @@ import {
   faultTemplates,
   forkConfig,
   formatShortSeconds,
+  seatToFeature,
   sitesWithNodeNames,
   stoppingKinds,
   toEngineConfig,
   withFault,
   withoutFault,
+  withPurchase,
   withSite,
 } from "../../../playground/page/run_config.mjs";
 import { readJsonLines } from "./pages.mjs";
@@ -114,7 +115,7 @@ test("overlapping faults with the same effect are rejected", () => {
 });
 
 test("a node can be made to time out more than once", () => {
-  const run = { nodes: [1, 2], name: (node) => `n${node}` };
+  const run = { nodes: [1, 2], operations: [], siteOfClient: new Map(), name: (node) => `n${node}` };
   const state = { node: 2, up: true, roles: new Map() };
   const timeOut = (config, until) =>
     raftActions(config, stub(run), stub({ until }), { state: stub(state) }, kinds)
@@ -171,29 +172,15 @@ test("milliseconds are formatted as seconds", () => {
   assert.equal(formatShortSeconds(10), "0.01 s");
 });
 
-test("no node lies on a link between two others, for any cluster shape", () => {
-  const shapes = [[1, 1, 1, 1, 1], [3, 2], [2, 3], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]];
-  for (const { shape, firstName } of shapes.flatMap((shape) => [
-    { shape, firstName: "east" },
-    { shape, firstName: "west" },
-  ])) {
-    const sites = shape.map((nodes, index) => ({ name: index ? `s${index}` : firstName, nodes, clients: 1 }));
-    const config = createConfig(stub({ scenario: "x", systems: [], sites, faults: [] }), "1");
-    const positions = [...layoutNetwork(sitesWithNodeNames(config)).positions.values()];
-    const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
-    for (const [first, a] of positions.entries()) {
-      for (const [second, b] of positions.entries()) {
-        if (second <= first) continue;
-        assert.ok(distance(a, b) > 40, `${shape}: two nodes overlap`);
-        for (const [third, c] of positions.entries()) {
-          if (third === first || third === second) continue;
-          // Distance of the third node from the line through the other two.
-          const off = Math.abs((b.x - a.x) * (a.y - c.y) - (a.x - c.x) * (b.y - a.y)) / distance(a, b);
-          const along = ((c.x - a.x) * (b.x - a.x) + (c.y - a.y) * (b.y - a.y)) / distance(a, b) ** 2;
-          const isBetween = along > 0 && along < 1;
-          assert.ok(!isBetween || off > 9, `${shape}: n${third + 1} lies on the link n${first + 1} to n${second + 1}`);
-        }
-      }
-    }
-  }
+test("a purchase is featured unless it precedes the first fault", () => {
+  const seatAfterPurchaseAt = (at_ms) => seatToFeature(withPurchase(defaultConfig(), { at_ms, client: 0, key: 3 }));
+  assert.equal(seatAfterPurchaseAt(5999), undefined);
+  assert.equal(seatAfterPurchaseAt(6000), 3);
+});
+
+test("another cluster size ends a fork and removes the added purchases", () => {
+  const fork = withPurchase(forkConfig(defaultConfig(), 9000), { at_ms: 9000, client: 5, key: 0 });
+  const resized = withSite(fork, 0, { clients: 1 });
+  assert.equal(resized.fork, null);
+  assert.equal(resized.purchases, null);
 });

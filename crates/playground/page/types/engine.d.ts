@@ -1,5 +1,6 @@
 // The requests that the engine accepts, and its responses as far as the page reads them. See `src/engine/mod.rs`.
 
+import type { PresentationData } from "#slides/types.d.ts";
 import type { EvidenceChart, LessonRunsView } from "#report/types.d.ts";
 import type { Outcome, RequestSpanTable } from "#viewer/types/data.d.ts";
 
@@ -81,6 +82,7 @@ export interface FaultFields {
   // Derived by the engine.
   description?: string;
   links?: [string, string][];
+  blocked_links?: [string, string][];
   nodes?: string[];
   origin?: unknown;
 }
@@ -156,12 +158,16 @@ export interface LessonParams {
 
 export interface LessonPrompt {
   kind: "lesson";
+  name: string;
+  version: number;
+  seed: string;
   title: string;
   background: string[];
   evidence: EvidenceChart[];
   diagrams: NetworkDiagram[];
   questions: OpenQuestion[];
-  replays: RaftReplay[];
+  /** The slides before the first question. */
+  presentation: PresentationData;
 }
 
 export interface OpenQuestion {
@@ -182,12 +188,9 @@ export interface DiagramSite {
   delay_ms: number | null;
 }
 
-export interface RaftReplay {
-  variant: string;
-  description: string;
-  question_ms: number;
-  paragraph_ms: number[];
-  html: string;
+export interface LessonPresentation extends PresentationData {
+  /** A sentence about each slide that is left out. */
+  notices: string[];
 }
 
 export interface LessonReview extends LessonRunsView {
@@ -203,8 +206,7 @@ export interface LessonReview extends LessonRunsView {
   assumptions: string[];
   modelled: string[];
   takeaway: string[];
-  animation: string | null;
-  replays: RaftReplay[];
+  presentation: LessonPresentation;
   file: { name: string; text: string } | null;
 }
 

@@ -98,12 +98,14 @@ export interface RingPlayer {
   runs: Run[];
   overview: Overview | null;
   steps: Float64Array | null;
+  moments: number[];
   player: Player;
   headline: Headline;
   buyAt(letter: string): void;
   show(title: string, runs: Run[], options?: DisplayOptions): void;
   showPlaceholder(title: string, sites: SiteConfig[], systems: string[], end: number, note: string): void;
   step(direction: number): void;
+  seek(t: number): void;
 }
 
 export type AdvanceCase = (progress: CaseProgress, focusId: string) => void;

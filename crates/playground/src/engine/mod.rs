@@ -4,17 +4,19 @@
 //! The `playground` command serves it to a local browser. Built for WebAssembly, it runs in the browser itself.
 //!
 //! * `run_config`: the scenario that the page requests, and its limits.
+//! * `site_edit`: the effect of another cluster size on the clients.
 //! * `error`: the reasons why a request is refused.
 
 mod error;
 pub(crate) mod run_config;
+mod site_edit;
 
 pub use run_config::JsonSeed;
 
 use error::EngineError;
 use run_config::{PlaygroundRunConfig, generate_for_raft};
 use schism_core::compare::UnmetExpectation;
-use schism_core::fault::effect::TargetResolver;
+use schism_core::fault::effect::{FaultEffect, TargetResolver};
 use schism_core::fault::kinds::{FaultCatalogueEntry, FaultKind};
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::topology::Topology;
@@ -148,6 +150,8 @@ struct PlannedFault {
     /// The links that the fault affects, as distinct pairs of node names. Targets that are given as a role, such as the
     /// leader, are omitted because they are resolved only during the run.
     links: BTreeSet<[String; 2]>,
+    /// The directions in which a partition blocks those links, as sender and receiver.
+    blocked_links: Vec<[String; 2]>,
     /// The affected nodes.
     nodes: Vec<String>,
 }
@@ -161,11 +165,16 @@ impl PlannedFault {
         let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
 
-        // List each affected link between two nodes once, regardless of its direction.
         let mut links = BTreeSet::new();
+        let mut blocked_links = Vec::new();
         for (from, to) in effect.links() {
-            if is_node(from) && is_node(to) {
-                links.insert([name(from.min(to)), name(from.max(to))]);
+            if !is_node(from) || !is_node(to) {
+                continue;
+            }
+
+            links.insert([name(from.min(to)), name(from.max(to))]);
+            if matches!(effect, FaultEffect::Partition(_)) {
+                blocked_links.push([name(from), name(to)]);
             }
         }
         let nodes = effect.nodes().iter().map(name).collect();
@@ -176,6 +185,7 @@ impl PlannedFault {
             description: fault.to_string(),
             fault: Fault { for_ms, ..fault },
             links,
+            blocked_links,
             nodes,
         }
     }
@@ -228,6 +238,11 @@ impl Engine {
             Ok(request) => self.handle_cancellable(&request, &|| true),
             Err(error) => error_response(&error.to_string()),
         }
+    }
+
+    /// Returns `true` if only the extension has the system `name`, and this engine lacks it.
+    pub(crate) fn lacks_system(self, name: &str) -> bool {
+        self.extension.is_none() && EXTENSION_SYSTEMS.contains(&name)
     }
 
     /// Returns `false` if `request` needs the extension, and this engine lacks it.

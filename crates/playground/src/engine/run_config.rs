@@ -1,6 +1,7 @@
 //! The scenario, seed and edits that the playground page submits for a run.
 
 use super::error::EngineError;
+use super::site_edit::replace_sites;
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::timeline::max_flap_transitions;
 use schism_core::kv::{Key, Op};
@@ -174,6 +175,10 @@ impl PlaygroundRunConfig {
 
     /// Applies all edits. The result is a scenario if possible, which makes a more readable file, or else a recording.
     fn apply_edits(&self, mut input: RunInput) -> Result<RunInput, EngineError> {
+        if let Some(sites) = &self.sites {
+            check_cluster_size(sites)?;
+        }
+
         self.describe_edits(input.settings_mut());
         if let RunInput::Scenario(scenario) = &mut input {
             self.edit_scenario(scenario)?;
@@ -205,7 +210,10 @@ impl PlaygroundRunConfig {
                     ..Scenario::new(spec.settings, scenario.workload.clone())
                 };
             }
-            scenario.settings.sites.clone_from(sites);
+
+            let clients = replace_sites(&mut scenario.settings, sites);
+            let script = &mut scenario.workload.script;
+            script.retain_mut(|op| clients.reassign(&mut op.client));
         }
 
         // A swarm draws its nemesis and its settings from one random stream, so it keeps both.
@@ -224,7 +232,8 @@ impl PlaygroundRunConfig {
             spec.settings.timing.duration_ms = duration_ms;
         }
         if let Some(sites) = &self.sites {
-            spec.settings.sites.clone_from(sites);
+            let clients = replace_sites(&mut spec.settings, sites);
+            spec.script.retain_mut(|op| clients.reassign(&mut op.client));
         }
         if let Some(faults) = &self.faults {
             spec.faults.clone_from(faults);
@@ -392,11 +401,7 @@ fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Re
     check_size("simulated seconds", timing.duration_ms / 1000, max_duration_ms / 1000)?;
     check_size("operations", counts.operations, limits::MAX_OPERATIONS.into())?;
 
-    let nodes = settings.sites.iter().map(|site| u64::from(site.nodes)).sum();
-    let clients = settings.sites.iter().map(|site| u64::from(site.clients)).sum();
-    check_size("nodes", nodes, limits::MAX_NODES as u64)?;
-    check_size("clients", clients, limits::MAX_CLIENTS as u64)?;
-
+    check_cluster_size(&settings.sites)?;
     check_size("faults", counts.faults as u64, limits::MAX_FAULTS as u64)?;
     check_size("keys", counts.keys.into(), limits::MAX_KEYS.into())?;
     check_size(
@@ -412,6 +417,13 @@ fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Re
 
     let flaps = max_flap_transitions(schedule, timing.duration_ms);
     check_size("flapping link transitions", flaps, limits::MAX_FLAPS)
+}
+
+fn check_cluster_size(sites: &[SiteConfig]) -> Result<(), EngineError> {
+    let nodes = sites.iter().map(|site| u64::from(site.nodes)).sum();
+    let clients = sites.iter().map(|site| u64::from(site.clients)).sum();
+    check_size("nodes", nodes, limits::MAX_NODES as u64)?;
+    check_size("clients", clients, limits::MAX_CLIENTS as u64)
 }
 
 fn check_size(unit: &'static str, size: u64, max: u64) -> Result<(), EngineError> {

@@ -129,7 +129,7 @@ fn page_hard_codes_no_fault_kind() {
     let page = [
         include_str!("../../page/run_config.mjs"),
         include_str!("../../page/main.mjs"),
-        include_str!("../../page/network_diagram.mjs"),
+        include_str!("../../page/fault_diagram.mjs"),
     ];
     // The exceptions are also the names of two fields and of two buttons.
     for name in FaultKind::NAMES
@@ -261,6 +261,25 @@ fn manual_purchase_is_added_to_the_script() {
 }
 
 #[test]
+fn purchases_stay_at_their_site_when_the_number_of_clients_changes() {
+    let buyers = |west: u16, east: u16| -> Vec<String> {
+        let sites =
+            json!([{"name": "west", "nodes": 2, "clients": west}, {"name": "east", "nodes": 3, "clients": east}]);
+        let config = json!({"scenario": "seat-14c", "seed": 7, "sites": sites});
+        let input = PlaygroundRunConfig::deserialize(config).unwrap().input().unwrap();
+        let spec = generate_for_raft(input, 7).unwrap();
+
+        let names = &spec.settings.names.clients;
+        let describe = |client: u32| format!("{client} {}", names[client as usize]);
+        spec.script.iter().map(|op| describe(op.client)).collect()
+    };
+
+    assert_eq!(buyers(6, 3), ["0 Cem", "2 Ana", "8 Ben", "6 Dua"]);
+    assert_eq!(buyers(2, 1), ["0 Cem", "1 Eva", "2 Dua", "2 Dua"]);
+    assert_eq!(buyers(0, 3), ["2 Ben", "0 Dua"]);
+}
+
+#[test]
 fn purchases_require_a_ticket_sale() {
     let config = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
     assert!(run(config)["message"].as_str().unwrap().contains("not a ticket sale"));
@@ -275,13 +294,13 @@ fn with_writes_at_ms(times: &[u64]) -> Value {
 /// An added write does not affect earlier events, including those of an earlier added write.
 #[test]
 fn added_write_forks_the_run_at_its_time() {
-    let fork = with_writes_at_ms(&[9_000, 13_000]);
-    assert_diverges_at(&with_writes_at_ms(&[9_000]), &fork, 13_000);
+    let fork = with_writes_at_ms(&[8_000, 13_000]);
+    assert_diverges_at(&with_writes_at_ms(&[8_000]), &fork, 13_000);
 
     let response = run(fork);
     let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
     let scenario = schism_core::scenario::load("raft-basics").unwrap();
-    assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
+    assert_eq!(saved.spec.script.len(), scenario.workload.script.len() + 2);
 }
 
 #[test]

@@ -57,6 +57,7 @@ export interface Step {
   isWarning?: boolean;
   isElection?: boolean;
   isIdle?: boolean;
+  isMoment?: boolean;
 }
 
 /** What is known about the step that is being described. */

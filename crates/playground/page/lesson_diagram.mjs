@@ -1,0 +1,37 @@
+// Draws the sites and nodes that a lesson's questions refer to.
+import { RingView } from "#viewer/ring_view.mjs";
+
+/** @import { RingDiagram } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { NetworkDiagram } from "./types/engine.d.ts" */
+
+/**
+ * Returns the element that shows a lesson's diagram.
+ * @param {NetworkDiagram} diagram
+ */
+export function renderLessonDiagram(diagram) {
+  const view = new RingView({ title: diagram.title });
+  view.show(toRingDiagram(diagram));
+  return view.element;
+}
+
+/**
+ * Labels the nodes with their delay from the first site. Those without a delay are partitioned from it.
+ * @param {NetworkDiagram} diagram
+ * @returns {RingDiagram}
+ */
+function toRingDiagram(diagram) {
+  const names = diagram.sites.flatMap(({ nodes }) => nodes);
+  const sites = diagram.sites.map((site, index) => {
+    const detail = index > 0 && site.delay_ms !== null ? `${site.delay_ms} ms` : undefined;
+    return { ...site, nodes: site.nodes.map((name) => ({ id: names.indexOf(name), name, detail })) };
+  });
+
+  const [first, ...others] = sites;
+  const unreachable = others.filter(({ delay_ms }) => delay_ms === null).flatMap(({ nodes }) => nodes);
+  /** @type {RingDiagram["blockedLinks"]} */
+  const blockedLinks = [];
+  for (const from of first.nodes) {
+    for (const to of unreachable) blockedLinks.push([from.id, to.id], [to.id, from.id]);
+  }
+  return { sites, blockedLinks };
+}
