@@ -129,7 +129,7 @@ pub(crate) fn require_complete_executable() {
 }
 
 /// Continues in `executable`, with the same arguments and standard streams.
-fn hand_over(executable: Executable) -> ! {
+pub fn hand_over(executable: Executable) -> ! {
     let Err(error) = executable.build().and_then(|path| exec(&path));
     let status = error.status();
     error.print();

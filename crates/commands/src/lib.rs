@@ -66,6 +66,7 @@ pub use args_or_subcommand::ArgsOrSubcommand;
 pub use compare::comparison_status as comparison_exit;
 pub use exit_status::{CliError, CommandStatus};
 pub use parameter_args::ParameterArgs;
+pub use present::load_deck;
 pub use seed_arg::SeedArg;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]

@@ -31,7 +31,7 @@ impl PresentArgs {
     /// Simulates the runs of the slides, checks the slides against them, and writes the page.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         ensure_no_overwrite(&self.slides, &[("--html", &Some(self.html.clone()))])?;
-        let deck = self.load_deck()?;
+        let deck = load_deck(self.slides.as_deref())?;
         hand_over::require_systems(deck.system_names());
 
         let seed = self.seed.unwrap_or(deck.seed());
@@ -49,19 +49,23 @@ impl PresentArgs {
         terminal.print_note(&format!("slides: {}", self.html.display()));
         Ok(CommandStatus::Expected)
     }
+}
 
-    fn load_deck(&self) -> Result<Deck, CliError> {
-        let Some(path) = &self.slides else {
-            return Ok(Deck::first_class());
-        };
+/// Reads the file of slides at `path`, or returns those of the first class.
+///
+/// # Errors
+/// Returns an error if the file is unreadable or malformed.
+pub fn load_deck(path: Option<&str>) -> Result<Deck, CliError> {
+    let Some(path) = path else {
+        return Ok(Deck::first_class());
+    };
 
-        let text = read_scenario_file(Path::new(path)).map_err(|error| {
-            CliError::input(format!(
-                "cannot read {path}: {error}; omit it to present the first class"
-            ))
-        })?;
-        Ok(Deck::parse(path, &text)?)
-    }
+    let text = read_scenario_file(Path::new(path)).map_err(|error| {
+        CliError::input(format!(
+            "cannot read {path}: {error}; omit it to present the first class"
+        ))
+    })?;
+    Ok(Deck::parse(path, &text)?)
 }
 
 impl From<DeckError> for CliError {

@@ -1,21 +1,30 @@
 //! `schism playground`: serves the playground on localhost.
 
+use crate::class::ClassRoutes;
+use crate::class::phone_api::CONNECTION_LIMITS;
+use crate::class::shared_class::SharedClass;
+use crate::class::state::{Ports, Record};
 use crate::complete_executable::run_worker;
 use crate::engine::Engine;
-use crate::game;
 use crate::http_server::{Backend, serve, serve_with_limits};
 use axum::Router;
 use axum::http::Uri;
 use clap::Args;
-use schism_commands::hand_over::Executable;
+use schism_commands::hand_over::{Executable, hand_over};
 use schism_commands::help::example;
-use schism_commands::{CliError, CommandStatus, JobsArg, Terminal};
+use schism_commands::{CliError, CommandStatus, JobsArg, Terminal, load_deck};
 use schism_core::report::json_lines;
+use schism_slides::Deck;
 use serde::Serialize;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
 use std::time::Duration;
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, UdpSocket};
+
+const ANY_FREE_PORT: u16 = 0;
+/// The number of connections that can wait to be accepted. All phones connect at once when a question appears.
+const LISTEN_BACKLOG: u32 = 2048;
 
 /// Serve the interactive playground on localhost.
 #[derive(Args)]
@@ -24,9 +33,15 @@ pub struct PlaygroundArgs {
     /// Port to listen on at 127.0.0.1, or 0 for any free port.
     #[arg(long, default_value_t = 7878)]
     port: u16,
-    /// Host a game in which students buy seats from a simulated store. Phones on the local network connect to PORT + 1.
+    /// Host a class, whose students vote on slides and play a game. Phones on the local network connect to PORT + 1.
     #[arg(long)]
     class: bool,
+    /// Path to a file of slides [default: the first class, on Raft and dual-primary].
+    #[arg(long, value_name = "FILE", requires = "class")]
+    slides: Option<String>,
+    /// File that stores the students and their votes. An existing file continues its class, and a new one starts a class.
+    #[arg(long, value_name = "FILE", requires = "class", default_value = "class.votes")]
+    votes: PathBuf,
     /// Duration of a sale, in seconds.
     #[arg(long, value_name = "SECONDS", requires = "class", default_value_t = 60,
         value_parser = clap::value_parser!(u64).range(5..=120))]
@@ -47,9 +62,39 @@ pub struct PlaygroundArgs {
 #[derive(Serialize)]
 struct ServerAddresses {
     address: String,
+    #[serde(flatten)]
+    class: Option<ClassSummary>,
+}
+
+#[derive(Serialize)]
+struct ClassSummary {
     /// The join URL for phones.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    phones: Option<String>,
+    phones: String,
+    /// The path of the file of votes.
+    votes: String,
+    /// The number of students who joined before this start.
+    #[serde(skip)]
+    students: usize,
+}
+
+impl ClassSummary {
+    fn print(&self, address: &str, terminal: &mut Terminal) {
+        let ClassSummary {
+            phones,
+            votes,
+            students,
+        } = self;
+        terminal.line(&format!("class:      {address}/class (project this page)"));
+        terminal.line(&format!("game:       {address}/game"));
+        terminal.line(&format!("phones:     {phones}"));
+
+        if *students == 0 {
+            terminal.line(&format!("votes:      {votes} (a new class)"));
+        } else {
+            terminal.line(&format!("votes:      {votes} (continues a class of {students})"));
+            terminal.line("            For a new class, name another file, as in --votes week-2.votes");
+        }
+    }
 }
 
 impl ServerAddresses {
@@ -61,10 +106,8 @@ impl ServerAddresses {
 
         let address = &self.address;
         terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"));
-        if let Some(phones) = &self.phones {
-            terminal.line(&format!(
-                "class:      {address}/class (project this page); phones: {phones}"
-            ));
+        if let Some(class) = &self.class {
+            class.print(address, terminal);
         }
         if !site_url.is_empty() {
             terminal.line(&format!("links:      {site_url}"));
@@ -76,59 +119,98 @@ impl PlaygroundArgs {
     /// Serves `engine` until the process is terminated.
     ///
     /// # Errors
-    /// Returns an error if an address or a port is unavailable.
+    /// Returns an error if an address or a port is unavailable, or if the files of a class are unusable.
     pub fn run(&self, engine: Engine, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if self.worker {
             run_worker(engine)?;
             return Ok(CommandStatus::Expected);
         }
 
-        let backend = Backend::new(engine, || Executable::Complete.build());
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()?;
-        runtime.block_on(self.listen_and_serve(backend, terminal))
-    }
 
-    async fn listen_and_serve(&self, backend: Backend, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let jobs = self.jobs.count();
-        let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
-        let port = listener.local_addr()?.port();
-        let address = format!("http://{}", listener.local_addr()?);
-
+        let backend = Backend::new(engine, || Executable::Complete.build());
         if !self.class {
-            let site_url = self.site_url.as_deref().unwrap_or_default();
-            ServerAddresses { address, phones: None }.print(site_url, terminal);
-
-            let never = serve(listener, backend, jobs, site_url, Router::new()).await;
-            match never {}
+            return runtime.block_on(self.serve_playground(backend, terminal));
         }
 
-        let (phone_listener, game) = self.open_game(backend.clone(), port).await?;
-        let phones = Some(game.join_url);
-        ServerAddresses { address, phones }.print(&game.site_url, terminal);
-
-        tokio::select! {
-            never = serve(listener, backend, jobs, &game.site_url, game.teacher) => match never {},
-            never = serve_with_limits(phone_listener, game.phones, &game::CONNECTION_LIMITS) => match never {},
+        let deck = load_deck(self.slides.as_deref())?;
+        if deck.system_names().any(|name| engine.lacks_system(name)) {
+            hand_over(Executable::Complete);
         }
+        #[cfg(unix)]
+        raise_open_file_limit()?;
+        runtime.block_on(self.serve_class(backend, deck, terminal))
     }
 
-    /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
-    /// if `--port` is 0.
-    async fn open_game(
+    async fn serve_playground(&self, backend: Backend, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port)?;
+        let address = format!("http://{}", listener.local_addr()?);
+        let site_url = self.site_url.as_deref().unwrap_or_default();
+        ServerAddresses { address, class: None }.print(site_url, terminal);
+
+        let never = serve(listener, backend, self.jobs.count(), site_url, Router::new()).await;
+        match never {}
+    }
+
+    async fn serve_class(
         &self,
         backend: Backend,
-        playground_port: u16,
-    ) -> Result<(TcpListener, game::GameSession), CliError> {
-        const ANY_FREE_PORT: u16 = 0;
-        let phone_port = if self.port == ANY_FREE_PORT {
-            ANY_FREE_PORT
-        } else {
-            playground_port.checked_add(1).unwrap_or(ANY_FREE_PORT)
-        };
+        deck: Deck,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let host = self.phone_host().await?;
+        let votes = std::path::absolute(&self.votes)?.display().to_string();
+        let shared = SharedClass::open(&self.votes, &deck, Duration::from_secs(self.sale))
+            .map_err(|error| CliError::input(format!("cannot use {votes}: {error}")))?;
 
+        let (teacher_listener, phone_listener) = self.bind_class(host, shared.with(|class| class.ports))?;
+        let teacher_address = teacher_listener.local_addr()?;
+        let phone_address = phone_listener.local_addr()?;
+        let ports = Ports {
+            teacher: teacher_address.port(),
+            phones: phone_address.port(),
+        };
+        shared
+            .commit(Record::Listen(ports))
+            .await
+            .map_err(|error| CliError::Harness(error.to_string()))?;
+
+        let routes = ClassRoutes::new(&shared, deck, backend.clone(), phone_address, self.site_url.as_deref());
+        let addresses = ServerAddresses {
+            address: format!("http://{teacher_address}"),
+            class: Some(ClassSummary {
+                phones: routes.join_url,
+                votes,
+                students: shared.with(|class| class.roster.count()),
+            }),
+        };
+        addresses.print(&routes.site_url, terminal);
+
+        let jobs = self.jobs.count();
+        tokio::select! {
+            never = serve(teacher_listener, backend, jobs, &routes.site_url, routes.teacher) => match never {},
+            never = serve_with_limits(phone_listener, routes.phones, &CONNECTION_LIMITS) => match never {},
+        }
+    }
+
+    /// Listens for the teacher, and for phones at `host`. If any port will do, prefers the `previous` ones, to which
+    /// open pages reconnect.
+    fn bind_class(&self, host: IpAddr, previous: Ports) -> Result<(TcpListener, TcpListener), CliError> {
+        let localhost = Ipv4Addr::LOCALHOST.into();
+        if self.port == ANY_FREE_PORT {
+            let prefer = |address, port| bind(address, port).or_else(|_| bind(address, ANY_FREE_PORT));
+            return Ok((prefer(localhost, previous.teacher)?, prefer(host, previous.phones)?));
+        }
+
+        let phone_port = self.port.checked_add(1).unwrap_or(ANY_FREE_PORT);
+        Ok((bind(localhost, self.port)?, bind(host, phone_port)?))
+    }
+
+    /// Returns the address in the join URL, which is the only one on which the server listens for phones.
+    async fn phone_host(&self) -> Result<IpAddr, CliError> {
         let host = match self.address {
             Some(address) => address.to_canonical(),
             None => local_address().await.ok_or_else(|| {
@@ -141,17 +223,20 @@ impl PlaygroundArgs {
         if host.is_unspecified() || host.is_multicast() || host == Ipv4Addr::BROADCAST {
             return Err(not_a_local_address(host));
         }
-
-        let phone_listener = bind(host, phone_port).await?;
-        let address = phone_listener.local_addr()?;
-        let session = game::create_session(
-            backend,
-            address,
-            Duration::from_secs(self.sale),
-            self.site_url.as_deref(),
-        );
-        Ok((phone_listener, session))
+        Ok(host)
     }
+}
+
+/// Allows a socket for every connection of a class. The default limit can be as low as 256 files.
+#[cfg(unix)]
+fn raise_open_file_limit() -> io::Result<()> {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = 2 * CONNECTION_LIMITS.max_total as u64;
+    let allowed = wanted.min(limit.maximum.unwrap_or(u64::MAX));
+    limit.current = limit.current.map(|current| current.max(allowed));
+    Ok(setrlimit(Resource::Nofile, limit)?)
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -166,16 +251,25 @@ fn parse_site_url(text: &str) -> Result<String, InvalidSiteUrl> {
     Ok(text.to_owned())
 }
 
-async fn bind(address: IpAddr, port: u16) -> Result<TcpListener, CliError> {
-    TcpListener::bind((address, port))
-        .await
-        .map_err(|error| match error.kind() {
-            ErrorKind::AddrInUse | ErrorKind::PermissionDenied => CliError::Usage(format!(
-                "cannot listen on port {port}: {error}; choose another with --port"
-            )),
-            ErrorKind::AddrNotAvailable => not_a_local_address(address),
-            _ => CliError::Usage(format!("cannot listen on {address}: {error}")),
-        })
+fn listen(address: IpAddr, port: u16) -> io::Result<TcpListener> {
+    let socket = match address {
+        IpAddr::V4(_) => TcpSocket::new_v4()?,
+        IpAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // A restart must not wait for old connections to expire. On Windows, this option would share the port instead.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind((address, port).into())?;
+    socket.listen(LISTEN_BACKLOG)
+}
+
+fn bind(address: IpAddr, port: u16) -> Result<TcpListener, CliError> {
+    listen(address, port).map_err(|error| match error.kind() {
+        ErrorKind::AddrInUse | ErrorKind::PermissionDenied => CliError::Usage(format!(
+            "cannot listen on port {port}: {error}; choose another with --port"
+        )),
+        ErrorKind::AddrNotAvailable => not_a_local_address(address),
+        _ => CliError::Usage(format!("cannot listen on {address}: {error}")),
+    })
 }
 
 fn not_a_local_address(address: IpAddr) -> CliError {

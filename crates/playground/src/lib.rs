@@ -1,4 +1,4 @@
-//! The playground, in which a browser injects faults into simulated stores, and the class game.
+//! The playground, in which a browser injects faults into simulated stores, and the votes and game of a class.
 //!
 //! This crate contains only what the two stores need, so that it compiles quickly. `schism-classroom` adds lessons, case
 //! studies and other systems as an [`engine::Extension`].
@@ -8,6 +8,8 @@
 //! * `cli` (feature `cli`): the `playground` subcommand.
 //! * `http_server` (feature `cli`): serves the engine and the files of `page/`.
 //! * `complete_executable` (feature `cli`): answers the requests that need the extension, if this process lacks it.
+//! * `class` (feature `cli`): the students' phones, and the file that stores a class.
+//! * `voting` (feature `cli`): votes on the questions of slides.
 //! * `game` (feature `cli`): a game in which students' phones buy from a simulated store.
 
 #![cfg_attr(
@@ -17,6 +19,8 @@
 
 pub mod charts;
 #[cfg(feature = "cli")]
+mod class;
+#[cfg(feature = "cli")]
 pub mod cli;
 #[cfg(feature = "cli")]
 mod complete_executable;
@@ -25,3 +29,5 @@ pub mod engine;
 mod game;
 #[cfg(feature = "cli")]
 mod http_server;
+#[cfg(feature = "cli")]
+mod voting;

@@ -6,6 +6,7 @@ import { renderShape, toMarkup } from "#viewer/svg_tree.mjs";
 
 /** @import { SlidePlayer } from "#slides/player.mjs" */
 /** @import { Step } from "#slides/types.d.ts" */
+/** @import { Shape } from "#viewer/types/dom.d.ts" */
 /** @typedef {{ label: string, keys: string[], run: () => void }} Command */
 
 /** The time for which the buttons stay visible after the pointer has moved. */
@@ -17,12 +18,23 @@ const KEYS_HINT = "Keys: \u2192 next, \u2190 back, N notes, F full screen. Move 
  * @param {SlidePlayer} player
  */
 export function setUpPage(player) {
-  player.addEventListener("frame", () => {
+  const draw = () => {
     const hint = player.position === 0 ? KEYS_HINT : "";
-    renderShape(document.getElementById("frame"), drawFrame(player.step, { playhead: player.playhead, hint }));
-  });
+    return drawFrame(player.step, { playhead: player.playhead, hint });
+  };
+  setUpControls(player, { draw, describe: () => describeStep(player.step) });
+  followFragment(player);
+}
+
+/**
+ * Connects `player` to everything but the URL. `draw` returns the current frame, and `describe` its announcement.
+ * @param {SlidePlayer} player
+ * @param {{ draw: () => Shape, describe: () => string, extraCommands?: Command[] }} screen
+ */
+export function setUpControls(player, { draw, describe, extraCommands = [] }) {
+  player.addEventListener("frame", () => renderShape(document.getElementById("frame"), draw()));
   player.addEventListener("stop", () => {
-    document.getElementById("announcement").textContent = describeStep(player.step);
+    document.getElementById("announcement").textContent = describe();
   });
 
   const openNotes = setUpNotes(player, (event) => handleKey(event, commands));
@@ -36,11 +48,10 @@ export function setUpPage(player) {
     { label: "Save as SVG", keys: ["s"], run: () => saveFrame(player) },
     { label: "Print questions", keys: [], run: () => print("question") },
     { label: "Print answers", keys: [], run: () => print("result") },
+    ...extraCommands,
   ];
   addEventListener("keydown", (event) => handleKey(event, commands));
   setUpButtons(commands);
-
-  followFragment(player);
 }
 
 /**

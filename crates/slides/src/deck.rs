@@ -3,6 +3,7 @@
 use crate::error::{DeckError, SlideError, find_name};
 use crate::presentation::{Presentation, ShownRun};
 use crate::slide::Slide;
+use schism_core::rng::hash_bytes;
 use schism_core::run::{RunOptions, System, run};
 use schism_core::scenario::{Scenario, ScenarioError, TomlDocument, built_in_sources, normalize_line_endings};
 use serde::Deserialize;
@@ -92,6 +93,17 @@ impl Deck {
     /// Returns the name of the system of each run.
     pub fn system_names(&self) -> impl Iterator<Item = &str> {
         self.contents.runs.values().map(|run| run.system.as_str())
+    }
+
+    /// Returns a hash of the questions as they are written, and of their positions. Other edits do not change it.
+    pub fn questions_digest(&self) -> u64 {
+        let mut digest = 0;
+        for (index, slide) in self.contents.slides.iter().enumerate() {
+            let Some(question) = &slide.question else { continue };
+            let fields = serde_json::json!([index, question.prompt, question.choices, question.answer]);
+            digest = hash_bytes(digest, fields.to_string().as_bytes());
+        }
+        digest
     }
 
     /// Simulates the runs with `seed`, and checks the slides against them. The file can name any of `systems`.

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
 import { createRequire } from "node:module";
+import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -39,15 +40,24 @@ async function serveFiles() {
   return { address: `http://127.0.0.1:${port}${SITE_PATH}`, stop: () => files.close() };
 }
 
-/** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
+/** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for students. */
 export async function servePlayground(...options) {
+  // A class writes its votes to the working directory.
+  const cwd = fs.mkdtempSync(path.join(os.tmpdir(), "schism-playground-"));
   const server = spawn(schismBinary, ["playground", "--port", "0", "--format", "json", ...options], {
+    cwd,
     stdio: ["ignore", "pipe", "inherit"],
   });
+  const exited = once(server, "exit").then(() => fs.rmSync(cwd, { recursive: true }));
+  const stop = () => {
+    server.kill("SIGKILL");
+    return exited;
+  };
+
   const { address, phones } = await new Promise((resolve) =>
     server.stdout.once("data", (line) => resolve(JSON.parse(line))),
   );
-  return { address: `${address}/`, phones, stop: () => server.kill() };
+  return { address: `${address}/`, phones, stop };
 }
 
 /** Starts a browser and both playground servers for the duration of a test file. */
@@ -113,7 +123,7 @@ export async function visit(browser, address, options = {}) {
   page.on("pageerror", (error) => errors.push(String(error)));
   page.on("request", (request) => requests.push(request.url()));
   await page.goto(address);
-  await page.waitForSelector("html[data-ready=true]");
+  await page.waitForSelector("html[data-ready=true]", { state: "attached" });
   return { page, context, errors, requests };
 }
 

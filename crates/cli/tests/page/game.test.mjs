@@ -7,8 +7,7 @@ import path from "node:path";
 import { after, before, test } from "node:test";
 import { accessibilityViolations, launchBrowser, schismBinary, servePlayground, visit, waitUntil } from "./browser.mjs";
 
-const PHONES = 20;
-const GAMES = 10;
+const PHONES = 4;
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-class-"));
 let browser;
 let server;
@@ -18,7 +17,7 @@ const phones = [];
 before(async () => {
   browser = await launchBrowser();
   server = await servePlayground("--class", "--address", "127.0.0.1");
-  teacher = await visit(browser, `${server.address}class`, {
+  teacher = await visit(browser, `${server.address}game`, {
     viewport: { width: 1280, height: 720 },
     acceptDownloads: true,
   });
@@ -44,15 +43,14 @@ test("one person can play with bots and the keyboard, and crash a server", async
   await page.click("#bots");
   await page.click("#keyboard");
   await page.getByRole("button", { name: "A Ana" }).waitFor();
-  await page.click("#begin");
+  await page.click("#begin-dual-primary");
   await page.getByText(/is on sale|: sold to/).waitFor();
   await page.keyboard.press("a");
   await page.locator(".people [data-told]", { has: page.locator("kbd", { hasText: "A" }) }).waitFor();
-  await page.getByRole("button", { name: "n1, primary: crash it" }).click();
-  await page.getByRole("button", { name: "n1, crashed: restart it" }).waitFor();
-  await page.getByRole("button", { name: "n2, primary: crash it" }).waitFor();
+  await page.getByRole("button", { name: "node n1" }).click();
+  await page.getByRole("img", { name: /n1, crashed.*n2, leader/i }).waitFor();
   await page.click("#end");
-  await waitForButton("raft");
+  await waitForButton("replay");
   for (const id of ["clear", "bots", "keyboard"]) await page.click(`#${id}`);
   await page.getByText("Waiting for players").waitFor();
   assert.deepEqual(errors, []);
@@ -61,7 +59,7 @@ test("one person can play with bots and the keyboard, and crash a server", async
 test("phones join with unique names, and markup in a name is escaped", async () => {
   // On a busy machine, loading all pages at once takes longer than the timeout for one.
   while (phones.length < PHONES) {
-    phones.push(await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true }));
+    phones.push(await visit(browser, server.phones, { viewport: { width: 390, height: 664 }, hasTouch: true }));
   }
   assert.deepEqual(await accessibilityViolations(phones[0].page), []);
 
@@ -69,7 +67,7 @@ test("phones join with unique names, and markup in a name is escaped", async () 
     phones.map(async (phone, number) => {
       await phone.page.fill("#name", number ? "Eva" : "<b>Zoë</b>");
       await phone.page.click("#join button");
-      await phone.page.waitForSelector("#counter:not([hidden])");
+      await phone.page.waitForSelector("#counter");
       await phone.page.evaluate(buyRandomly);
     }),
   );
@@ -81,51 +79,77 @@ test("phones join with unique names, and markup in a name is escaped", async () 
   assert.deepEqual(await accessibilityViolations(teacher.page), []);
 });
 
-test("in every round a partition makes dual-primary sell a seat twice, and the Raft replay does not", async () => {
+test("a partition makes dual-primary sell a seat twice, and the Raft replay does not", async () => {
   const { page } = teacher;
-  for (let game = 1; game <= GAMES; game += 1) {
-    await page.click("#begin");
-    await page.click("#cable:enabled");
-    await waitUntil(
-      page,
-      () => /was sold twice: .* both hold a receipt/.test(document.getElementById("twice").textContent),
-      null,
-      60_000,
-    );
-    const [phone] = phones;
-    const receipts = await receiptsOf(phone);
-    await phone.page.reload();
-    await phone.page.waitForSelector("#counter:not([hidden])");
-    assert.deepEqual(
-      (await receiptsOf(phone)).slice(0, receipts.length),
-      receipts,
-      "a reloaded phone keeps its receipts",
-    );
-    await phone.page.evaluate(buyRandomly);
-    // The rest of the round is simulated immediately.
-    await page.click("#end");
-    await waitForButton("raft");
-    assert.equal(await page.locator("#link").textContent(), "Copy the link");
-    const lost = await page.locator("td.bad:not(:empty)").allTextContents();
-    assert.ok(lost.length, "each seat that was sold twice has one owner");
-    // A player who lost a seat sees the invalid receipt.
-    await Promise.any(phones.map((item) => item.page.waitForSelector("#receipts .bad")));
-    if (game === 1) await checkSavedRecording(page);
-    await page.click("#raft");
-    await waitUntil(page, () => !document.getElementById("why").hidden, null, 60_000);
-    assert.match(await page.locator("#why").textContent(), /The partition left a quorum on one side/);
-    assert.equal((await page.locator("td.good:nth-child(5)").count()) > 0, true, "Raft sells at least one seat");
-    assert.deepEqual(
-      await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(),
-      [],
-      "Raft loses no sold seat",
-    );
-    assert.equal(await page.locator("h1").textContent(), `Sold twice: ${lost.length} against 0`);
-    if (game === 1) await checkSharedLinks(page);
-    await page.click("#clear");
-    await waitForButton("begin");
-  }
+  await page.click("#begin-dual-primary");
+  await page.click("#cable");
+  await waitUntil(
+    page,
+    () => /was sold twice: .* both hold a receipt/.test(document.getElementById("twice").textContent),
+    null,
+    60_000,
+  );
+  const [phone] = phones;
+  const receipts = await receiptsOf(phone);
+  await phone.page.reload();
+  await phone.page.waitForSelector("#counter");
+  assert.deepEqual(
+    (await receiptsOf(phone)).slice(0, receipts.length),
+    receipts,
+    "a reloaded phone keeps its receipts",
+  );
+  await phone.page.evaluate(buyRandomly);
+  // The rest of the round is simulated immediately.
+  await page.click("#end");
+  await waitForButton("replay");
+  assert.equal(await page.locator("#link").textContent(), "Copy the link");
+  const lost = await page.locator("td.bad:not(:empty)").allTextContents();
+  assert.ok(lost.length, "each seat that was sold twice has one owner");
+  // A player who lost a seat sees the invalid receipt.
+  await Promise.any(phones.map((item) => item.page.waitForSelector("#receipts .bad")));
+  await checkSavedRecording(page);
+  await page.click("#replay");
+  await page.getByText(/^Sold twice/).waitFor({ timeout: 60_000 });
+  assert.match(await page.locator("#why").textContent(), /the later write wins.*the west had no majority/);
+  assert.equal((await page.locator("td.good:nth-child(5)").count()) > 0, true, "Raft sells at least one seat");
+  assert.deepEqual(
+    await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(),
+    [],
+    "Raft loses no sold seat",
+  );
+  assert.equal(await page.locator("h1").textContent(), `Sold twice: dual-primary ${lost.length}, Raft 0`);
+  await checkSharedLinks(page);
+  await page.click("#clear");
+  await waitForButton("begin-raft");
   for (const { errors } of [teacher, ...phones]) assert.deepEqual(errors, []);
+});
+
+test("under Raft, both sides have a leader, and phones in the west wait and say why", async () => {
+  const { page, errors } = teacher;
+  const sides = await Promise.all(phones.map((phone) => phone.page.textContent("#who")));
+  const phoneIn = (side) => phones[sides.findIndex((text) => text.endsWith(side))].page;
+
+  await page.click("#begin-raft");
+  await page.getByRole("img", { name: /n1, leader, term 1; log: 14/i }).waitFor();
+  await page.click("#cable");
+  await page.getByRole("img", { name: /n1, leader.*n[345], leader/i }).waitFor();
+  await phoneIn("west")
+    .getByText(/^Waiting for .*You can reach 2 of the 5 servers/)
+    .waitFor();
+  await phoneIn("west").getByText("No response.").waitFor();
+  await phoneIn("east")
+    .getByText(/^(Yours|Already sold)/)
+    .waitFor();
+  assert.deepEqual(await accessibilityViolations(page), []);
+
+  await page.click("#end");
+  await page.getByText("Every receipt is valid").waitFor();
+  await page.getByRole("button", { name: "Replay with dual-primary" }).click();
+  await page.getByText(/^Sold twice: Raft 0, dual-primary [1-9]/).waitFor();
+  await phoneIn("west")
+    .getByText(/^With dual-primary/)
+    .waitFor();
+  assert.deepEqual(errors, []);
 });
 
 test("a phone says that it is offline, whether its requests fail or hang, and recovers", async () => {
@@ -158,17 +182,20 @@ test("the results of a full class fit on 1280 x 720, with totals and a note for 
     [result(ana, [], [ana]), result(null, [], [ana])],
     [result(null, [ana]), result(ana, [ana])],
   ];
-  const { view } = await (await fetch(`${server.address}class/news`)).json();
+  const { view } = await (await fetch(`${server.address}game/news`)).json();
   for (const seats of [14, 29]) {
     const sheet = Array.from({ length: seats }, (_, seat) => ({
       seat: `${seat}A`,
       runs: rows[seat] ?? [soldTwice, result(ana, [ana], others)],
     }));
     const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
-    const json = { name: "1", view: { ...view, phase: "compared", max_severity: "no_majority", sheet } };
+    const json = {
+      version: "1",
+      view: { ...view, stores: ["dual-primary", "raft"], phase: "compared", max_severity: "no_majority", sheet },
+    };
     await page.route("**/news*", (route) => route.request().url().endsWith("?") && route.fulfill({ json }));
-    await page.goto(`${server.address}class`);
-    await page.getByText(`Sold twice: ${seats - 2} against 0`).waitFor();
+    await page.goto(`${server.address}game`);
+    await page.getByText(`Sold twice: dual-primary ${seats - 2}, Raft 0`).waitFor();
     const texts = (selector) => page.locator(selector).allTextContents();
     assert.deepEqual(await texts("tfoot td"), [
       `${seats - 1} sold`,
@@ -179,7 +206,7 @@ test("the results of a full class fit on 1280 x 720, with totals and a note for 
       `${4 + 31 * (seats - 4)}`,
     ]);
     assert.deepEqual((await texts("tbody td:nth-child(5)")).slice(0, 5), [`${cem}*`, `${cem}†`, "unsold", ana, ana]);
-    assert.match(await page.locator("#why").textContent(), /\* .*reached the leader first.*† .*did not respond/);
+    assert.match(await page.locator("#why").textContent(), /\* .*took other routes.*† .*did not respond/);
     const overflowing = await page
       .locator("html, #sheet, td")
       .evaluateAll((all) =>

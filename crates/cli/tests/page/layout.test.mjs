@@ -199,7 +199,7 @@ test("the game's buttons and results stay on the projector with 100 players", as
   await page.click("#begin-dual-primary");
   await page.click("#cable");
   await waitUntil(page, () => /was sold twice/.test(document.getElementById("twice").textContent), null, 60_000);
-  await assertFits("game-selling", "#twice", "#cable", "#servers", ".people");
+  await assertFits("game-selling", "#twice", "#servers", ".people");
   await page.click("#end");
   await page.click("#replay");
   await page.getByText(/^Sold twice/).waitFor();

@@ -56,10 +56,10 @@ test("with --site-url, links to a fork, a lesson and a sale open on the static s
     `${siteUrl}#lesson=raft-intro`,
   );
   const game = await serve(t, "--site-url", siteUrl, ...CLASS_OPTIONS);
-  const projector = await open(t, `${game.address}class`);
+  const projector = await open(t, `${game.address}game`);
   await projector.click("#bots");
   await projector.getByText("Players: ").waitFor();
-  await projector.click("#begin");
+  await projector.click("#begin-dual-primary");
   await projector.getByText(": sold to").waitFor();
   await projector.click("#end");
   const link = await copyLink(projector);

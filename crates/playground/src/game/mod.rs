@@ -1,87 +1,114 @@
 //! A classroom game in which each student's phone is a customer of a simulated store that sells theatre seats.
 //!
-//! A round is one run, paced in real time while students buy seats and the teacher injects faults. The round is then
-//! replayed under Raft with the same purchases and faults. A played round is an ordinary scenario.
+//! A round is one run, paced in real time while students buy seats and the teacher injects faults. The round can then
+//! be replayed with the other store, with the same purchases and faults. A played round is an ordinary scenario.
 //!
-//! * [`players`]: the players and their rate limits.
+//! * [`players`]: the students, keyboard players and bots who take part.
 //! * [`sale_round`]: the state of one sale.
 //! * [`purchase_ledger`]: the outcome of each purchase and the final owner of each seat.
 //! * [`round_runner`]: runs and replays a round.
-//! * [`shared_state`]: the state shared by the HTTP servers and the run.
+//! * [`server_states`]: the servers' roles and sales during a round.
 //! * [`teacher_api`]: the projected page, served only to the local machine.
-//! * [`phone_api`]: the endpoints exposed to the room's network.
+//! * [`teacher_view`] and [`customer_view`]: the data that the projector and a phone show.
 
 #![allow(clippy::disallowed_methods, reason = "the game runs in real time")]
 
-pub(crate) mod phone_api;
+pub(crate) mod customer_view;
 pub(crate) mod players;
 pub(crate) mod purchase_ledger;
 pub(crate) mod round_runner;
 pub(crate) mod sale_round;
-pub(crate) mod shared_state;
+pub(crate) mod server_states;
 pub(crate) mod teacher_api;
+pub(crate) mod teacher_view;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use phone_api::CONNECTION_LIMITS;
-
-use crate::http_server::{Backend, student_router};
-use axum::Router;
-use rand::random_range;
-use std::net::SocketAddr;
+use crate::class::roster::StudentId;
+use players::Players;
+use sale_round::Round;
+use schism_core::run::{CompletedRun, System};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The letters used in join codes, excluding those that are easily confused.
-const JOIN_CODE_ALPHABET: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
-const JOIN_CODE_LEN: usize = 5;
-
-/// The join URL and HTTP routers of a game.
-pub(crate) struct GameSession {
-    /// The URL for phones, including the join code.
-    pub join_url: String,
-    /// The URL of the playground to which copied links point.
-    pub site_url: String,
-    /// The teacher's routes. Must be served only to the local machine.
-    pub teacher: Router,
-    /// The routes served to the room's network.
-    pub phones: Router,
+/// A system that can sell the seats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Store {
+    DualPrimary,
+    Raft,
 }
 
-fn random_join_code() -> String {
-    let mut code = String::new();
-    for _ in 0..JOIN_CODE_LEN {
-        let index = random_range(0..JOIN_CODE_ALPHABET.len());
-        code.push(char::from(JOIN_CODE_ALPHABET[index]));
+impl Store {
+    fn system(self) -> System {
+        match self {
+            Store::DualPrimary => schism_kv::DUAL_PRIMARY,
+            Store::Raft => schism_kv::RAFT,
+        }
     }
-    code
+
+    fn other(self) -> Store {
+        match self {
+            Store::DualPrimary => Store::Raft,
+            Store::Raft => Store::DualPrimary,
+        }
+    }
 }
 
-/// Creates a game with a random join code. Each sale lasts for `length`. Phones connect to `address`,
-/// where they also find the playground unless it is hosted at `site_url`.
-pub(crate) fn create_session(
-    backend: Backend,
-    address: SocketAddr,
-    length: Duration,
-    site_url: Option<&str>,
-) -> GameSession {
-    let code = random_join_code();
-    let join_url = format!("http://{address}/{code}");
-    let shared = shared_state::SharedGame::new(length);
+/// The phase of a round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RoundPhase {
+    /// Players are joining.
+    Joining,
+    /// Seats are on sale.
+    Selling,
+    /// The run is finishing and the final owners are being read.
+    Closing,
+    /// The results of the live sale are available.
+    Closed,
+    /// The round is being replayed with the other store.
+    Replaying,
+    /// The results of both runs are available.
+    Compared,
+}
 
-    let mut phones = phone_api::router(shared.clone(), &code);
-    if site_url.is_none() {
-        phones = phones.merge(student_router(backend, &format!("/{code}/playground")));
+/// The state of a classroom game.
+pub(crate) struct GameState {
+    /// The current players.
+    pub players: Players,
+    /// The phase of the latest round.
+    pub phase: RoundPhase,
+    /// The latest round.
+    pub round: Option<Round>,
+    /// The finished runs of the latest round: the live sale, and then its replay.
+    pub runs: Arc<Vec<CompletedRun>>,
+    /// The number of rounds started.
+    pub rounds_started: u64,
+    /// The duration of a round.
+    pub length: Duration,
+}
+
+impl GameState {
+    /// Creates a game without players, whose sales last for `length`.
+    pub(crate) fn new(length: Duration) -> GameState {
+        GameState {
+            players: Players::default(),
+            phase: RoundPhase::Joining,
+            round: None,
+            runs: Arc::default(),
+            rounds_started: 0,
+            length,
+        }
     }
 
-    let site_url = match site_url {
-        Some(site_url) => site_url.to_owned(),
-        None => format!("{join_url}/playground/"),
-    };
-    let teacher = teacher_api::router(shared, &join_url, &site_url);
-    GameSession {
-        join_url,
-        site_url,
-        teacher,
-        phones,
+    /// Requests the seat named `seat`, if it is on sale and `student` plays in this round.
+    pub(crate) fn buy(&mut self, student: StudentId, seat: &str) {
+        if let Some(player) = self.players.find_student(student)
+            && let Some(round) = &mut self.round
+        {
+            round.buy_named_seat(player.id, seat);
+        }
     }
 }

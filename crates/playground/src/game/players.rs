@@ -1,21 +1,11 @@
-//! The players (phones, keyboard players and bots) and the limits on each phone.
+//! The players: students, keyboard players and bots.
 
-use rand::random;
-use schism_core::history::text_escaping::needs_escaping;
-use std::net::IpAddr;
-use std::time::{Duration, Instant};
+use crate::class::roster::{Roster, StudentId, unique_name};
+use std::collections::BTreeSet;
+use std::time::Instant;
 
 /// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
 pub(crate) const MAX_PLAYERS: usize = 100;
-/// The maximum number of phones per IP address. The limit stops one device from taking every slot, while leaving room
-/// for many phones behind one NAT router.
-const MAX_PLAYERS_PER_ADDRESS: usize = MAX_PLAYERS / 2;
-const MAX_NAME_CHARS: usize = 16;
-/// The idle time after which a phone can be evicted from a full class.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The capacity of each phone's token bucket.
-const REQUEST_BURST: f64 = 20.0;
-const REQUESTS_PER_SECOND: f64 = 10.0;
 
 /// The indexes of the two sites.
 pub(crate) const WEST: usize = 0;
@@ -69,58 +59,11 @@ pub(crate) struct Player {
 #[derive(Debug, Clone)]
 pub(crate) enum PlayerInput {
     /// A phone in the room.
-    Phone(PhoneSession),
+    Phone(StudentId),
     /// A key on the teacher's keyboard.
     Key(char),
     /// An automated player.
     Bot,
-}
-
-/// The session of a phone.
-#[derive(Debug, Clone)]
-pub(crate) struct PhoneSession {
-    /// The secret that authenticates the phone's requests.
-    token: String,
-    address: IpAddr,
-    /// The time of the last request.
-    last_seen: Instant,
-    request_allowance: f64,
-}
-
-impl PhoneSession {
-    /// Refills the token bucket, and takes one request from it.
-    fn charge_request(&mut self, now: Instant) -> Result<(), AuthError> {
-        let refill = (now - self.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
-        let allowance = (self.request_allowance + refill).min(REQUEST_BURST);
-        self.last_seen = now;
-
-        if allowance < 1.0 {
-            self.request_allowance = 0.0;
-            return Err(AuthError::RateLimited);
-        }
-        self.request_allowance = allowance - 1.0;
-        Ok(())
-    }
-}
-
-/// The reason why a phone cannot join.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum JoinError {
-    #[error("Enter a name of 1 to {MAX_NAME_CHARS} characters.")]
-    InvalidName,
-    #[error("Too many players have joined from your address.")]
-    AddressFull,
-    #[error("The class is full.")]
-    ClassFull,
-}
-
-/// The reason why a phone's request is rejected.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum AuthError {
-    /// No player has this token.
-    UnknownToken,
-    /// The phone has exceeded its rate limit.
-    RateLimited,
 }
 
 /// The players of a game.
@@ -130,85 +73,47 @@ pub(crate) struct Players {
     last_id: u32,
 }
 
-fn is_valid_name(name: &str) -> bool {
-    name.chars().count() <= MAX_NAME_CHARS && !name.contains(needs_escaping) && name.contains(char::is_alphabetic)
-}
-
 impl Players {
     /// Returns the players in the order in which they joined.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Player> {
         self.players.iter()
     }
 
-    /// Adds a phone to the side with fewer players and returns its token.
-    ///
-    /// # Errors
-    /// Returns an error if the name is invalid, or if the class or the address has reached its limit.
-    pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, JoinError> {
-        let name: String = name.split_whitespace().collect::<Vec<_>>().join(" ");
-        if !is_valid_name(&name) {
-            return Err(JoinError::InvalidName);
-        }
+    pub(crate) fn find_student(&self, student: StudentId) -> Option<&Player> {
+        self.iter().find(|player| player.student() == Some(student))
+    }
 
-        // Exempt the teacher's machine, which may test the game with many windows.
-        let is_local = address.is_loopback();
-        let phones = self.players.iter().filter_map(Player::phone);
-        if !is_local && phones.filter(|phone| phone.address == address).count() >= MAX_PLAYERS_PER_ADDRESS {
-            return Err(JoinError::AddressFull);
-        }
+    /// Adds students in the order in which they joined. In a full game, an active phone replaces an idle one.
+    pub(crate) fn admit(&mut self, roster: &Roster, now: Instant) {
+        let playing: BTreeSet<StudentId> = self.iter().filter_map(Player::student).collect();
+        let mut idle_players = roster
+            .iter()
+            .filter(|student| student.is_idle(now) && playing.contains(&student.identity.id));
 
-        // In a full class, the new phone replaces an idle one.
-        if self.players.len() >= MAX_PLAYERS {
-            let is_idle = |player: &Player| player.phone().is_some_and(|phone| now - phone.last_seen > IDLE_TIMEOUT);
-            let idle = self.players.iter().position(is_idle).ok_or(JoinError::ClassFull)?;
-            self.players.remove(idle);
-        }
+        for student in roster.iter().filter(|student| !playing.contains(&student.identity.id)) {
+            if self.players.len() >= MAX_PLAYERS {
+                if student.is_idle(now) {
+                    continue;
+                }
+                let Some(idle) = idle_players.next() else { return };
+                self.remove_student(idle.identity.id);
+            }
 
-        let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
-        let phone = PhoneSession {
-            token: token.clone(),
-            address,
-            last_seen: now,
-            request_allowance: REQUEST_BURST,
-        };
-        let side = self.smaller_side();
-        self.add(&name, side, PlayerInput::Phone(phone));
-        Ok(token)
+            let input = PlayerInput::Phone(student.identity.id);
+            self.add(&student.identity.name, self.smaller_side(), input);
+        }
     }
 
     fn count_on(&self, side: usize) -> usize {
         self.players.iter().filter(|player| player.side == side).count()
     }
 
-    /// Returns the side with fewer players, or a random one if they have the same number.
     fn smaller_side(&self) -> usize {
-        match self.count_on(EAST).cmp(&self.count_on(WEST)) {
-            std::cmp::Ordering::Less => EAST,
-            std::cmp::Ordering::Greater => WEST,
-            std::cmp::Ordering::Equal => {
-                if random::<bool>() {
-                    WEST
-                } else {
-                    EAST
-                }
-            }
+        if self.count_on(EAST) < self.count_on(WEST) {
+            EAST
+        } else {
+            WEST
         }
-    }
-
-    /// Authenticates a request, charges it to the phone's rate limit, and returns the player ID.
-    ///
-    /// # Errors
-    /// Returns an error if the token is unknown or the rate limit is exceeded.
-    pub(crate) fn authorize(&mut self, token: &str, now: Instant) -> Result<u32, AuthError> {
-        for player in &mut self.players {
-            if let PlayerInput::Phone(phone) = &mut player.input
-                && phone.token == token
-            {
-                phone.charge_request(now)?;
-                return Ok(player.id);
-            }
-        }
-        Err(AuthError::UnknownToken)
     }
 
     /// Adds the keyboard players, or removes them if they are present.
@@ -229,28 +134,28 @@ impl Players {
         self.players.retain(|player| !matches!(player.input, PlayerInput::Bot));
         if self.players.len() == before {
             for name in BOT_NAMES.iter().skip(before) {
-                let side = if self.count_on(WEST) < self.count_on(EAST) {
-                    WEST
-                } else {
-                    EAST
-                };
-                self.add(name, side, PlayerInput::Bot);
+                self.add(name, self.smaller_side(), PlayerInput::Bot);
             }
         }
     }
 
-    /// Removes a player. The phone must join again to continue.
+    pub(crate) fn remove_student(&mut self, student: StudentId) {
+        self.players.retain(|player| player.student() != Some(student));
+    }
+
     pub(crate) fn remove(&mut self, id: u32) {
         self.players.retain(|player| player.id != id);
     }
 
-    /// Adds a player unless the class is full. A name that is taken gets a number.
+    /// Adds a player unless the game is full. A name that is taken gets a number.
     fn add(&mut self, name: &str, side: usize, input: PlayerInput) {
         if self.players.len() >= MAX_PLAYERS {
             return;
         }
 
-        let name = self.unique_name(name);
+        let taken = self.iter().map(|player| player.name.to_lowercase()).collect();
+        let name = unique_name(name, &taken);
+
         self.last_id += 1;
         self.players.push(Player {
             id: self.last_id,
@@ -259,29 +164,12 @@ impl Players {
             input,
         });
     }
-
-    /// Returns the first of `name`, `name 2`, `name 3` and so on that no player has, ignoring case.
-    fn unique_name(&self, name: &str) -> String {
-        let is_taken = |candidate: &str| {
-            self.players
-                .iter()
-                .any(|player| player.name.to_lowercase() == candidate.to_lowercase())
-        };
-
-        let mut candidate = name.to_owned();
-        let mut number = 1;
-        while is_taken(&candidate) {
-            number += 1;
-            candidate = format!("{name} {number}");
-        }
-        candidate
-    }
 }
 
 impl Player {
-    fn phone(&self) -> Option<&PhoneSession> {
-        match &self.input {
-            PlayerInput::Phone(phone) => Some(phone),
+    pub(crate) fn student(&self) -> Option<StudentId> {
+        match self.input {
+            PlayerInput::Phone(student) => Some(student),
             PlayerInput::Key(_) | PlayerInput::Bot => None,
         }
     }
@@ -290,84 +178,25 @@ impl Player {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn address(last: u8) -> IpAddr {
-        [192, 168, 0, last].into()
-    }
+    use crate::class::roster::IDLE_TIMEOUT;
+    use crate::class::roster::tests::join;
 
     #[test]
-    fn sides_stay_balanced_and_names_are_unique() {
+    fn full_game_is_balanced_and_replaces_only_idle_phones() {
+        let mut roster = Roster::default();
         let mut players = Players::default();
-        let now = Instant::now();
-        for last in 0..10 {
-            players.join("  ana ", address(last), now).unwrap();
+        let start = Instant::now();
+        for number in 0..MAX_PLAYERS {
+            join(&mut roster, &format!("Eve {number}"), 1, start).unwrap();
         }
+        let latecomer = join(&mut roster, "Ana", 1, start + IDLE_TIMEOUT).unwrap();
 
-        assert_eq!(players.count_on(EAST), 5);
-        let names: std::collections::BTreeSet<&str> = players.iter().map(|player| player.name.as_str()).collect();
-        assert_eq!(names.len(), 10);
-        assert!(names.contains("ana"));
-        assert!(names.contains("ana 10"));
-    }
+        players.admit(&roster, start + IDLE_TIMEOUT);
+        assert!(players.find_student(latecomer).is_none());
 
-    #[test]
-    fn names_are_validated() {
-        let join = |name: &str| Players::default().join(name, address(1), Instant::now()).is_ok();
-        for name in ["Zoë", "<b>Ana</b>", "张伟"] {
-            assert!(join(name), "any printable name is accepted: {name}");
-        }
-        for name in ["", "  ", "123", "\u{202e}Ana", "An\u{1b}a"] {
-            assert!(!join(name), "{name:?}");
-        }
-        assert!(!join("Anastasia Romanowa"), "too long");
-    }
-
-    #[test]
-    fn one_address_cannot_fill_the_class() {
-        let mut players = Players::default();
-        let now = Instant::now();
-
-        let mut joined = 0;
-        for _ in 0..100 {
-            let result = players.join("Eve", address(1), now);
-            if result.is_ok() {
-                joined += 1;
-            }
-        }
-        assert!(
-            (30..=MAX_PLAYERS / 2).contains(&joined),
-            "one address can hold a class but at most half of all slots"
-        );
-
-        // Fill the remaining slots, each from a new address.
-        for slot in 0..MAX_PLAYERS - joined {
-            players.join("Bob", address(2 + slot as u8), now).unwrap();
-        }
-        let error = players.join("Ana", address(200), now).unwrap_err();
-        assert_eq!(error.to_string(), "The class is full.");
-
-        // Idle phones are evicted.
-        let later = now + IDLE_TIMEOUT + Duration::from_secs(1);
-        assert!(players.join("Ana", address(200), later).is_ok());
-        assert_eq!(players.iter().count(), MAX_PLAYERS);
-    }
-
-    #[test]
-    fn requests_are_rate_limited_per_phone() {
-        let mut players = Players::default();
-        let now = Instant::now();
-        let eve = players.join("Eve", address(1), now).unwrap();
-        let bob = players.join("Bob", address(1), now).unwrap();
-
-        for _ in 0..REQUEST_BURST as usize {
-            assert_eq!(players.authorize(&eve, now), Ok(1));
-        }
-        for _ in 0..100 {
-            assert_eq!(players.authorize(&eve, now), Err(AuthError::RateLimited));
-        }
-
-        assert_eq!(players.authorize(&bob, now), Ok(2), "other phones are unaffected");
-        assert_eq!(players.authorize(&eve, now + Duration::from_secs(1)), Ok(1));
-        assert_eq!(players.authorize("0123", now), Err(AuthError::UnknownToken));
+        players.admit(&roster, start + IDLE_TIMEOUT * 2);
+        assert!(players.find_student(latecomer).is_some());
+        assert_eq!(players.count_on(WEST), MAX_PLAYERS / 2);
+        assert_eq!(players.count_on(EAST), MAX_PLAYERS / 2);
     }
 }

@@ -1,8 +1,10 @@
-//! Runs a round in real time, and replays it under Raft.
+//! Runs a round in real time, and replays it with the other store.
 
 use super::purchase_ledger::PurchaseLedger;
 use super::sale_round::{BreakableComponent, Round, StartError};
-use super::shared_state::{GameState, RoundPhase, SharedGame};
+use super::server_states::EventReader;
+use super::{GameState, RoundPhase, Store};
+use crate::class::shared_class::SharedClass;
 use schism_core::clients::InteractiveCustomers;
 use schism_core::fault::kinds::{Crash, Partition};
 use schism_core::fault::schedule::{FaultKind, Target};
@@ -12,7 +14,6 @@ use schism_core::kv::Key;
 use schism_core::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
 use schism_core::scenario::Scenario;
 use schism_core::trace::time::ScenarioTime;
-use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,30 +22,34 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The simulated interval between polls of the servers' status.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Starts a round under dual-primary.
+/// Starts a round in which `store` sells the seats.
 ///
 /// # Errors
 /// Returns an error if a round is in progress or a site has no players.
-pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), StartError> {
-    let (scenario, seed) = shared.update(open_sale)?;
+pub(crate) fn start_round(shared: &Arc<SharedClass>, store: Store) -> Result<(), StartError> {
+    let (scenario, seed) = shared.update(|class| open_sale(&mut class.game, store))?;
 
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
-        run_to_completion(&shared, || play_live(&shared, scenario, seed), RoundPhase::Closed);
+        run_to_completion(
+            &shared,
+            || play_live(&shared, store, scenario, seed),
+            RoundPhase::Closed,
+        );
     });
     Ok(())
 }
 
 /// Creates the next round, and returns its scenario and seed.
-fn open_sale(game: &mut GameState) -> Result<(Scenario, u64), StartError> {
+pub(super) fn open_sale(game: &mut GameState, store: Store) -> Result<(Scenario, u64), StartError> {
     if game.phase != RoundPhase::Joining {
         return Err(StartError::InProgress);
     }
 
     let number = game.rounds_started + 1;
-    let round = Round::new(&game.players, number, game.length)?;
+    let round = Round::new(&game.players, store, number, game.length)?;
     let scenario = round.scenario.clone();
 
     game.round = Some(round);
@@ -53,38 +58,40 @@ fn open_sale(game: &mut GameState) -> Result<(Scenario, u64), StartError> {
     Ok((scenario, number))
 }
 
-fn play_live(shared: &Arc<SharedGame>, scenario: Scenario, seed: u64) -> Result<CompletedRun, RunError> {
+fn play_live(shared: &Arc<SharedClass>, store: Store, scenario: Scenario, seed: u64) -> Result<CompletedRun, RunError> {
     let live_input = Rc::new(LiveInput {
         shared: Arc::clone(shared),
         started: Instant::now(),
-        active_faults: RefCell::default(),
+        driver: RefCell::default(),
     });
     let hooks = RunHooks {
         customers: Some(live_input),
         ..RunHooks::default()
     };
 
-    let spec = generate(scenario, DUAL_PRIMARY, seed)?;
-    execute_with_hooks(&spec, DUAL_PRIMARY, &RunOptions::default(), hooks)
+    let spec = generate(scenario, store.system(), seed)?;
+    execute_with_hooks(&spec, store.system(), &RunOptions::default(), hooks)
 }
 
-/// Replays the round under Raft with the same purchases, timing and faults.
-pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
-    let recording = shared.update(|game| {
+/// Replays the round with the other store, and the same purchases, timing and faults.
+pub(crate) fn replay_round(shared: &Arc<SharedClass>) {
+    let replay = shared.update(|class| {
+        let game = &mut class.game;
         if game.phase != RoundPhase::Closed {
             return None;
         }
         let recording = game.runs.first()?.to_recording();
+        let store = game.round.as_ref()?.store.other();
         game.phase = RoundPhase::Replaying;
-        Some(recording)
+        Some((recording, store))
     });
-    let Some(recording) = recording else { return };
+    let Some((recording, store)) = replay else { return };
 
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
         run_to_completion(
             &shared,
-            || execute(&recording.spec, RAFT, &RunOptions::default()),
+            || execute(&recording.spec, store.system(), &RunOptions::default()),
             RoundPhase::Compared,
         );
     });
@@ -101,13 +108,14 @@ pub(crate) fn discard_round(game: &mut GameState) {
 
 /// Executes a run and stores its ledger. If the run fails or panics, discards the round so that a new one can start.
 fn run_to_completion(
-    shared: &SharedGame,
+    shared: &SharedClass,
     play: impl FnOnce() -> Result<CompletedRun, RunError>,
     next_phase: RoundPhase,
 ) {
     let result = catch_unwind(AssertUnwindSafe(play));
 
-    shared.update(|game| {
+    shared.update(|class| {
+        let game = &mut class.game;
         let Some(round) = &mut game.round else { return };
         let Ok(Ok(mut run)) = result else {
             game.phase = RoundPhase::Closed;
@@ -125,17 +133,24 @@ fn run_to_completion(
 
 /// The source of live purchases and faults for a run.
 struct LiveInput {
-    shared: Arc<SharedGame>,
+    shared: Arc<SharedClass>,
     started: Instant,
+    driver: RefCell<RoundDriver>,
+}
+
+/// The connection between a round and its simulation. It does not depend on real time.
+#[derive(Default)]
+pub(super) struct RoundDriver {
     /// The ID of the active fault for each broken component.
-    active_faults: RefCell<BTreeMap<BreakableComponent, u32>>,
+    active_faults: BTreeMap<BreakableComponent, u32>,
+    events: EventReader,
 }
 
 /// The result of advancing a round.
 #[derive(Default)]
-struct RoundProgress {
+pub(super) struct RoundProgress {
     /// The new orders, as `(client, seat)`.
-    orders: Vec<(u32, Key)>,
+    pub orders: Vec<(u32, Key)>,
     has_display_changed: bool,
 }
 
@@ -144,17 +159,22 @@ impl InteractiveCustomers for LiveInput {
     /// and notifies the browsers if what they display has changed.
     fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
         // Keep the simulation in step with real time while the sale is open.
-        let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);
-        if !self.shared.with(is_closed) {
+        if self.shared.with(|class| class.game.phase == RoundPhase::Selling) {
             let due = self.started + now.since_start();
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
         }
 
         // Polls and the bots' orders are due at whole milliseconds.
         let now = now.round_down(Duration::from_millis(1));
-        let progress = self.shared.with(|game| self.advance_round(game, now, sim_state));
+        let mut driver = self.driver.borrow_mut();
+        let progress = self
+            .shared
+            .with(|class| driver.advance_round(&mut class.game, now, sim_state));
+
         if progress.has_display_changed {
-            self.shared.notify();
+            self.shared.notify_all();
+        } else if is_poll_due(now) {
+            self.shared.notify_projector();
         }
         progress.orders
     }
@@ -164,9 +184,14 @@ impl InteractiveCustomers for LiveInput {
     }
 }
 
-impl LiveInput {
+impl RoundDriver {
     /// Advances the current round, if any, to `now`, applies the teacher's faults, and polls the servers if that is due.
-    fn advance_round(&self, game: &mut GameState, now: ScenarioTime, sim_state: &SimState) -> RoundProgress {
+    pub(super) fn advance_round(
+        &mut self,
+        game: &mut GameState,
+        now: ScenarioTime,
+        sim_state: &SimState,
+    ) -> RoundProgress {
         let Some(round) = &mut game.round else {
             return RoundProgress::default();
         };
@@ -174,17 +199,21 @@ impl LiveInput {
         let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
         let before = displayed_state(round);
         let orders = round.step(now);
-        let mut has_display_changed = before != displayed_state(round) || !orders.is_empty();
+        let has_display_changed = before != displayed_state(round) || !orders.is_empty();
 
         if round.is_closed && game.phase == RoundPhase::Selling {
             game.phase = RoundPhase::Closing;
         }
 
         self.sync_faults(round, sim_state);
-        let is_poll_due = now == now.round_down(POLL_INTERVAL);
-        if is_poll_due && !round.is_closed {
-            has_display_changed |= poll_servers(round, sim_state);
+        if is_poll_due(now) {
+            sim_state
+                .recorder()
+                .with_events_since(self.events.events_read, |events| {
+                    self.events.read(events, &round.orders, &mut round.servers);
+                });
         }
+
         RoundProgress {
             orders,
             has_display_changed,
@@ -192,8 +221,8 @@ impl LiveInput {
     }
 
     /// Starts and ends faults to match the teacher's selection.
-    fn sync_faults(&self, round: &Round, sim_state: &SimState) {
-        let mut active_faults = self.active_faults.borrow_mut();
+    fn sync_faults(&mut self, round: &Round, sim_state: &SimState) {
+        let active_faults = &mut self.active_faults;
         let repaired: Vec<_> = active_faults
             .keys()
             .filter(|component| !round.broken.contains(component))
@@ -238,19 +267,6 @@ fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
     }
 }
 
-/// Updates the status of each server. Returns `true` if any status changed.
-fn poll_servers(round: &mut Round, sim_state: &SimState) -> bool {
-    let mut has_changed = false;
-    for server in &mut round.servers {
-        let Some(host) = sim_state.host_by_name(&server.name) else {
-            continue;
-        };
-        let is_up = !sim_state.is_down(host);
-        let leads = is_up && sim_state.recorder().is_leader(host);
-
-        has_changed |= is_up != server.is_up || leads != server.leads;
-        server.is_up = is_up;
-        server.leads = leads;
-    }
-    has_changed
+fn is_poll_due(now: ScenarioTime) -> bool {
+    now == now.round_down(POLL_INTERVAL)
 }

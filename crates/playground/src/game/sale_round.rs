@@ -1,14 +1,16 @@
 //! The state of a round: one sale, its customers, and the teacher's faults.
 
+use super::Store;
 use super::players::{EAST, Player, PlayerInput, Players, WEST};
 use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, PurchaseOutcomes, SeatRequest};
+use super::server_states::Server;
 use schism_core::history::Operation;
 use schism_core::kv::Key;
 use schism_core::rng;
 use schism_core::scenario::{Scenario, find_built_in};
 use schism_core::trace::time::{DurationExt, ScenarioTime};
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The minimum and maximum time for which a seat is on sale, in milliseconds.
@@ -20,6 +22,8 @@ const SEATS_PER_ROW: u64 = 6;
 const FIRST_ROW: u64 = 14;
 /// The maximum number of times per round that the teacher can toggle a fault.
 const MAX_TOGGLES: u32 = 100;
+/// More entries than a sale appends. The picture cannot show the sales that a server receives in a snapshot.
+const SNAPSHOT_ENTRIES: u64 = 100_000;
 
 /// The reason why a round cannot start, as shown to the teacher.
 #[derive(Debug, thiserror::Error)]
@@ -53,21 +57,10 @@ pub(crate) enum FaultSeverity {
     NoMajority,
 }
 
-/// The current status of a server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct ServerStatus {
-    /// The node name.
-    pub name: String,
-    /// The index of the server's site.
-    pub side: usize,
-    /// Whether the process is running.
-    pub is_up: bool,
-    /// Whether the server acts as primary.
-    pub leads: bool,
-}
-
 /// A sale, in progress or finished.
 pub(crate) struct Round {
+    /// The store of the live sale.
+    pub store: Store,
     /// The scenario being run.
     pub scenario: Scenario,
     /// The number of the round within the game, also used as the seed.
@@ -75,22 +68,22 @@ pub(crate) struct Round {
     /// The players, indexed by client.
     pub customers: Vec<Player>,
     /// The current status of each server.
-    pub servers: Vec<ServerStatus>,
+    pub servers: Vec<Server>,
     /// The components that the teacher has currently broken.
     pub broken: BTreeSet<BreakableComponent>,
     /// The highest severity reached so far.
     pub max_severity: FaultSeverity,
     /// The outcome of each purchase.
     pub outcomes: PurchaseOutcomes,
-    /// The ledgers of the finished runs: dual-primary first, then Raft.
+    /// The ledgers of the finished runs: the live sale, and then its replay.
     pub ledgers: Vec<PurchaseLedger>,
     /// Whether the sale has ended.
     pub is_closed: bool,
     /// The current simulated time.
     now: ScenarioTime,
     toggles: u32,
-    /// The client of each purchase, in purchase order.
-    buyers: Vec<u32>,
+    /// The purchases that have been passed to the run, by their operation ID.
+    pub orders: BTreeMap<u64, SeatRequest>,
     /// The purchases that have not been passed to the run yet.
     pending_orders: Vec<SeatRequest>,
 }
@@ -135,6 +128,8 @@ fn sale_scenario(customers: &[Player], number: u64, length: Duration) -> Result<
     scenario.settings.timing.attempt_timeout_ms = 400;
     scenario.settings.timing.operation_timeout_ms = 2500;
 
+    scenario.settings.snapshot_entries = Some(SNAPSHOT_ENTRIES);
+
     scenario.settings.name = format!("class-{number}");
     scenario.settings.title = format!("A class buys {seats} seats");
     scenario.settings.description.clear();
@@ -149,21 +144,20 @@ impl Round {
     ///
     /// # Errors
     /// Returns an error if a site has no players.
-    pub(crate) fn new(players: &Players, number: u64, length: Duration) -> Result<Round, StartError> {
+    pub(crate) fn new(players: &Players, store: Store, number: u64, length: Duration) -> Result<Round, StartError> {
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
         let scenario = sale_scenario(&customers, number, length)?;
 
         let topology = scenario.settings.topology();
-        let server = |node| ServerStatus {
-            name: topology.host_name(node).to_owned(),
-            side: topology.site_index(node).expect("every node belongs to a site"),
-            is_up: true,
-            leads: false,
+        let server = |node| {
+            let side = topology.site_index(node).expect("every node belongs to a site");
+            Server::new(node, topology.host_name(node), side)
         };
 
         Ok(Round {
             servers: topology.node_ids().map(server).collect(),
+            store,
             scenario,
             number,
             customers,
@@ -174,7 +168,7 @@ impl Round {
             is_closed: false,
             now: ScenarioTime::ZERO,
             toggles: 0,
-            buyers: Vec::new(),
+            orders: BTreeMap::new(),
             pending_orders: Vec::new(),
         })
     }
@@ -273,12 +267,21 @@ impl Round {
         self.max_severity = self.max_severity.max(self.current_severity());
     }
 
-    fn running_servers(&self, side: usize) -> usize {
+    pub(crate) fn is_partitioned(&self) -> bool {
+        self.broken.contains(&BreakableComponent::Cable)
+    }
+
+    /// Returns the number of running servers that the customers of `side` can reach.
+    pub(crate) fn reachable_servers(&self, side: usize) -> usize {
         self.servers
             .iter()
-            .filter(|server| server.side == side)
+            .filter(|server| server.side == side || !self.is_partitioned())
             .filter(|server| !self.broken.contains(&BreakableComponent::Server(server.name.clone())))
             .count()
+    }
+
+    pub(crate) fn reaches_majority(&self, side: usize) -> bool {
+        self.reachable_servers(side) * 2 > self.servers.len()
     }
 
     fn current_severity(&self) -> FaultSeverity {
@@ -286,14 +289,9 @@ impl Round {
             return FaultSeverity::None;
         }
 
-        let is_partitioned = self.broken.contains(&BreakableComponent::Cable);
-        let east = self.running_servers(EAST);
-        let west = self.running_servers(WEST);
-        let largest_group = if is_partitioned { east.max(west) } else { east + west };
-
-        if largest_group * 2 <= self.servers.len() {
+        if !self.reaches_majority(WEST) && !self.reaches_majority(EAST) {
             FaultSeverity::NoMajority
-        } else if is_partitioned {
+        } else if self.is_partitioned() {
             FaultSeverity::Partitioned
         } else {
             FaultSeverity::Crashed
@@ -318,13 +316,14 @@ impl Round {
 
         self.place_bot_orders();
         let orders = std::mem::take(&mut self.pending_orders);
-        self.buyers.extend(orders.iter().map(|order| order.client));
+        let first_id = self.orders.len() as u64 + 1;
+        self.orders.extend((first_id..).zip(orders.iter().copied()));
         orders.iter().map(|order| (order.client, Key(order.seat))).collect()
     }
 
     /// Records the outcome of a completed purchase.
     pub(crate) fn record_outcome(&mut self, operation: &Operation) {
-        let buyer = |purchase: u64| self.buyers.get((purchase as usize).checked_sub(1)?).copied();
+        let buyer = |purchase: u64| self.orders.get(&purchase).map(|order| order.client);
         let outcome = PurchaseOutcome::from_operation(operation, buyer);
         self.outcomes.insert(SeatRequest::from_operation(operation), outcome);
     }

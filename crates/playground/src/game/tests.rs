@@ -1,162 +1,116 @@
-//! Tests of access control and rate limits for phones, and of fault severity tracking.
+//! Tests of the statements that the game's pages make about a round.
 
+use super::players::{EAST, WEST};
+use super::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};
+use super::round_runner::{RoundDriver, open_sale};
 use super::sale_round::{BreakableComponent, FaultSeverity, Round};
-use super::shared_state::SharedGame;
-use super::{phone_api, teacher_api};
-use axum::Router;
-use axum::body::{Body, to_bytes};
-use axum::http::{Request, header};
+use super::{GameState, Store};
+use schism_core::clients::InteractiveCustomers;
+use schism_core::history::Operation;
+use schism_core::host::sim_state::SimState;
+use schism_core::kv::Key;
+use schism_core::run::{RunHooks, RunOptions, execute_with_hooks, generate};
+use schism_core::trace::Role;
 use schism_core::trace::time::ScenarioTime;
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::time::Duration;
-use tower::ServiceExt;
 
-const CODE: &str = "abcde";
-const NO_COOKIE: &str = "";
+// The clients of two keyboard players.
+const IN_WEST: u32 = 0;
+const IN_EAST: u32 = 2;
 
-struct TestResponse {
-    status: u16,
-    body: String,
-    cookie: String,
+/// A teacher who partitions the sites, and two customers who want the same seats. Seat N goes on sale at N + 1 seconds.
+struct ScriptedClass {
+    game: RefCell<GameState>,
+    driver: RefCell<RoundDriver>,
 }
 
-fn get(router: &Router, path: &str, cookie: &str) -> TestResponse {
-    let request = Request::get(path).header(header::COOKIE, cookie).body(Body::empty());
-    send(router, request.unwrap())
-}
+impl InteractiveCustomers for ScriptedClass {
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
+        let mut game = self.game.borrow_mut();
+        let round = game.round.as_mut().unwrap();
+        let leaders = round
+            .servers
+            .iter()
+            .filter(|server| server.node.role() == Some(Role::Leader));
+        let leader_sides: Vec<usize> = leaders.map(|server| server.side).collect();
 
-fn post(router: &Router, path: &str, cookie: &str, body: &str) -> TestResponse {
-    let request = Request::post(path)
-        .header(header::COOKIE, cookie)
-        .header(header::CONTENT_TYPE, "application/json")
-        .header(header::CONTENT_LENGTH, body.len())
-        .body(Body::from(body.to_owned()));
-    send(router, request.unwrap())
-}
-
-fn send(router: &Router, request: Request<Body>) -> TestResponse {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build()
-        .unwrap();
-
-    runtime.block_on(async {
-        let response = router.clone().oneshot(request).await.unwrap();
-        let status = response.status().as_u16();
-        let set_cookie = response
-            .headers()
-            .get(header::SET_COOKIE)
-            .map_or("", |cookie| cookie.to_str().unwrap());
-        // Keep `name=value`, without the cookie's attributes.
-        let cookie = set_cookie.split(';').next().unwrap().to_owned();
-        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-
-        TestResponse {
-            status,
-            body: String::from_utf8(body.into()).unwrap(),
-            cookie,
+        match now.since_start().as_millis() {
+            1900 => assert_eq!(round.servers[0].node.role(), Some(Role::Leader)),
+            2000 | 11_000 => round.toggle(BreakableComponent::Cable),
+            2100 | 6100 | 7900 => round.buy_current_seat(round.customers[IN_WEST as usize].id),
+            6500 | 7400 => round.buy_current_seat(round.customers[IN_EAST as usize].id),
+            10_900 => assert_eq!(leader_sides, [WEST, EAST]),
+            _ => {}
         }
-    })
-}
-
-fn new_class() -> (Arc<SharedGame>, Router) {
-    let shared = SharedGame::new(Duration::from_secs(6));
-    (shared.clone(), phone_api::router(shared, CODE))
-}
-
-fn join(router: &Router, name: &str) -> String {
-    let body = format!("{{\"name\":\"{name}\"}}");
-    post(router, "/abcde/join", NO_COOKIE, &body).cookie
-}
-
-#[test]
-fn phones_can_reach_only_game_routes_under_join_code() {
-    let (shared, phones) = new_class();
-    let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde", "");
-
-    for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
-        assert_ne!(
-            get(&teacher, path, NO_COOKIE).body,
-            "",
-            "{path}: the teacher's router must serve it"
-        );
-        assert_eq!(get(&phones, path, NO_COOKIE).status, 404, "{path}");
+        self.driver.borrow_mut().advance_round(&mut game, now, sim_state).orders
     }
 
-    // The join code is `abcde`. These paths lack it, have a wrong one, or use it to reach the teacher's page.
-    for path in [
-        "/",
-        "/ask",
-        "/edcba",
-        "/news",
-        "/edcba/news",
-        "/abcde/class",
-        "/abcde/../class",
-    ] {
-        let response = get(&phones, path, NO_COOKIE);
-        assert_eq!(response.status, 404, "{path}");
-        assert_eq!(response.body.as_str(), "", "{path}");
+    fn on_purchase_completed(&self, operation: &Operation) {
+        self.game.borrow_mut().round.as_mut().unwrap().record_outcome(operation);
     }
-
-    assert!(get(&phones, "/abcde", NO_COOKIE).body.contains("Your first name"));
 }
 
-#[test]
-fn phone_cannot_act_for_another_player() {
-    let (shared, phones) = new_class();
-    // Joining returns the player's cookie.
-    let ana = join(&phones, "Ana");
-    let ben = join(&phones, "Ben");
-    assert_ne!(ana, ben);
+/// Plays the round with the given number, which is also its seed.
+fn play(store: Store, number: u64) -> (Round, PurchaseLedger) {
+    let mut game = GameState::new(Duration::from_secs(15));
+    game.players.toggle_keyboard();
+    game.rounds_started = number - 1;
+    let (scenario, seed) = open_sale(&mut game, store).unwrap();
 
-    // Advance a round until its first seat, 14A, is on sale.
-    shared.with(|game| {
-        let mut round = Round::new(&game.players, 1, Duration::from_secs(6)).unwrap();
-        round.step(ScenarioTime::from_millis(1500));
-        game.round = Some(round);
+    let class = Rc::new(ScriptedClass {
+        game: RefCell::new(game),
+        driver: RefCell::default(),
     });
-    let buy = |cookie: &str, body: &str| post(&phones, "/abcde/buy", cookie, body).status;
-    let buyers = || {
-        shared.with(|game| {
-            let round = game.round.as_ref().unwrap();
-            let names = round.outcomes.keys().map(|request| round.customer_name(request.client));
-            names.map(String::from).collect::<Vec<_>>()
-        })
+    let hooks = RunHooks {
+        customers: Some(class.clone()),
+        ..RunHooks::default()
     };
+    let spec = generate(scenario, store.system(), seed).unwrap();
+    let run = execute_with_hooks(&spec, store.system(), &RunOptions::default(), hooks).unwrap();
 
-    // A missing cookie, a forged cookie, an explicit player and the wrong seat all buy nothing.
-    assert_eq!(buy(NO_COOKIE, r#"{"seat":"14A"}"#), 403);
-    assert_eq!(buy("player=00000000000000000000000000000000", r#"{"seat":"14A"}"#), 403);
-    assert_eq!(buy(&ben, r#"{"seat":"14A","player":1}"#), 400);
-    assert_eq!(buy(&ben, r#"{"seat":"14B"}"#), 200, "not on sale yet");
-    assert_eq!(buyers(), Vec::<String>::new());
+    let round = class.game.borrow_mut().round.take().unwrap();
+    (round, PurchaseLedger::from_run(&run))
+}
 
-    assert_eq!(buy(&ben, r#"{"seat":"14A"}"#), 200);
-    assert_eq!(buyers(), ["Ben"]);
+#[test]
+fn later_write_wins_on_either_side_under_dual_primary() {
+    let (round, ledger) = play(Store::DualPrimary, 1);
 
-    // A returning phone keeps its identity. A removed one loses it.
-    let poll = |cookie: &str| get(&phones, "/abcde/news", cookie).body;
-    assert!(poll(&ben).contains(r#""name":"Ben""#));
-    assert!(poll(&ben).contains(r#""how":"asking""#));
-    let late_joiner = join(&phones, "Eve");
-    assert_eq!(
-        late_joiner.len(),
-        ana.len(),
-        "joining during a round also yields a cookie"
-    );
+    for (seat, client) in [(5, IN_EAST), (6, IN_WEST)] {
+        assert_eq!(receipt_holders(&ledger.outcomes, seat).count(), 2);
+        assert_eq!(ledger.owners[seat as usize], Some(client));
+        assert!(
+            round
+                .servers
+                .iter()
+                .all(|server| server.stores(SeatRequest { seat, client }))
+        );
+    }
+}
 
-    let id = shared.with(|game| game.players.iter().find(|player| player.name == "Ben").unwrap().id);
-    shared.with(|game| game.players.remove(id));
-    assert!(poll(&ben).ends_with(r#""view":null}"#));
+#[test]
+fn old_raft_leader_sells_nothing_and_deletes_its_entry() {
+    for number in 1..=5 {
+        let (round, ledger) = play(Store::Raft, number);
+
+        assert_eq!(receipt_holders(&ledger.outcomes, 1).count(), 0);
+        assert_eq!(receipt_holders(&ledger.outcomes, 5).collect::<Vec<_>>(), [IN_EAST]);
+        for server in &round.servers {
+            let deleted_seat = server.last_deleted.map(|request| request.seat);
+            assert_eq!(deleted_seat, (server.side == WEST).then_some(1));
+        }
+    }
 }
 
 /// The explanation shown after a round depends on the worst fault, even if it was repaired.
 #[test]
 fn round_tracks_highest_fault_severity() {
-    let (shared, _) = new_class();
-    shared.update(|game| game.players.toggle_bots());
+    let mut game = GameState::new(Duration::from_secs(6));
+    game.players.toggle_bots();
     let severity = |components: &[&str]| {
-        let mut round = shared.with(|game| Round::new(&game.players, 1, Duration::from_secs(6)).unwrap());
+        let mut round = Round::new(&game.players, Store::Raft, 1, game.length).unwrap();
         for component in components {
             match *component {
                 "cable" => round.toggle(BreakableComponent::Cable),
@@ -177,25 +131,4 @@ fn round_tracks_highest_fault_severity() {
         FaultSeverity::NoMajority,
         "two on each side"
     );
-}
-
-#[test]
-fn oversized_and_excessive_requests_are_rejected() {
-    let (_, phones) = new_class();
-    let ana = join(&phones, "Ana");
-
-    let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
-    assert_eq!(post(&phones, "/abcde/join", NO_COOKIE, &long).status, 413);
-
-    let mut rejected = 0;
-    for _ in 0..50 {
-        let response = get(&phones, "/abcde/news", &ana);
-        if response.status == 429 {
-            rejected += 1;
-        }
-    }
-    assert!(rejected > 20, "{rejected}");
-
-    let ben = join(&phones, "Ben");
-    assert_eq!(get(&phones, "/abcde/news", &ben).status, 200);
 }

@@ -1,0 +1,162 @@
+//! The projected slides and their API. Both are served by the playground server, which accepts only local connections.
+
+use super::{AskedQuestion, Questions, SlideNumber, Step, Tally};
+use crate::class::rejection::{Rejection, read_json};
+use crate::class::shared_class::{SharedClass, acknowledgement, to_json};
+use crate::class::state::{ClassState, Record};
+use crate::class::{CONNECTION_MODULE, Invitation};
+use crate::http_server::text_response;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use schism_core::run::System;
+use schism_slides::{Deck, DeckError, Presentation};
+use schism_viewer::html_page::escape_html;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::OnceCell;
+use tokio::task::{JoinError, spawn_blocking};
+
+const ENTRY_MODULE: &str = "#class/slides.mjs";
+const MODULES: [(&str, &str); 4] = [
+    (ENTRY_MODULE, include_str!("../../page/class/slides.mjs")),
+    ("#class/connection.mjs", CONNECTION_MODULE),
+    (
+        "#class/voting_player.mjs",
+        include_str!("../../page/class/voting_player.mjs"),
+    ),
+    (
+        "#class/voting_screen.mjs",
+        include_str!("../../page/class/voting_screen.mjs"),
+    ),
+];
+
+#[derive(Clone)]
+struct SlidesEndpoint {
+    shared: Arc<SharedClass>,
+    deck: Arc<Deck>,
+    /// The page. It is built on the first request, so that its simulations delay nothing else.
+    html: Arc<OnceCell<String>>,
+}
+
+/// The reason why the slides cannot be shown.
+#[derive(Debug, thiserror::Error)]
+enum PageError {
+    #[error(transparent)]
+    Deck(#[from] DeckError),
+    #[error(transparent)]
+    Commit(#[from] Rejection),
+    #[error("a simulation panicked; see the server's terminal for details")]
+    Panic(#[from] JoinError),
+}
+
+#[derive(Serialize)]
+struct VotingView<'a> {
+    join_code: &'a str,
+    students: usize,
+    last_class_step: Option<Step>,
+    tallies: BTreeMap<SlideNumber, Tally>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ShowRequest {
+    /// Keeps a page that is left over from an earlier class from revealing answers in this one.
+    join_code: String,
+    step: Option<Step>,
+}
+
+/// Returns the teacher's routes for the slides of `deck`.
+pub(crate) fn router(shared: &Arc<SharedClass>, deck: Deck, invitation: &Invitation) -> Router {
+    let invitation = to_json(invitation);
+    let serve_invitation = move || async move { text_response("application/json", invitation) };
+
+    Router::new()
+        .route("/class", get(serve_page))
+        .route("/class/invitation", get(serve_invitation))
+        .route("/class/news", get(poll_updates))
+        .route("/class/show", post(show_step))
+        .route("/class/votes.csv", get(serve_csv))
+        .with_state(SlidesEndpoint {
+            shared: Arc::clone(shared),
+            deck: Arc::new(deck),
+            html: Arc::default(),
+        })
+}
+
+async fn serve_page(State(endpoint): State<SlidesEndpoint>) -> Result<Response, PageError> {
+    let html = endpoint.html.get_or_try_init(|| build_page(&endpoint)).await?;
+
+    // The page declares the rest of its policy.
+    let headers = [(header::CONTENT_SECURITY_POLICY, "frame-ancestors 'none'")];
+    Ok((headers, text_response("text/html", html.clone())).into_response())
+}
+
+async fn build_page(endpoint: &SlidesEndpoint) -> Result<String, PageError> {
+    let deck = Arc::clone(&endpoint.deck);
+    let presentation = spawn_blocking(move || deck.present(&System::all(), deck.seed())).await??;
+
+    endpoint
+        .shared
+        .commit(Record::Questions(questions_of(&presentation)))
+        .await?;
+    Ok(spawn_blocking(move || presentation.to_served_html(&MODULES, ENTRY_MODULE)).await?)
+}
+
+fn questions_of(presentation: &Presentation) -> Questions {
+    let mut questions = Questions::new();
+    for (number, slide) in (1..).zip(&presentation.slides) {
+        let Some(question) = &slide.question else { continue };
+        let asked = AskedQuestion {
+            prompt: slide.heading.clone(),
+            choices: question.choices.clone(),
+            answer: question.answer,
+        };
+        questions.insert(number, asked);
+    }
+    questions
+}
+
+impl IntoResponse for PageError {
+    fn into_response(self) -> Response {
+        let lines: Vec<String> = self.to_string().lines().map(escape_html).collect();
+        let html = include_str!("../../page/class/slides_error.html").replace("{{error}}", &lines.join("\n"));
+        (StatusCode::INTERNAL_SERVER_ERROR, text_response("text/html", html)).into_response()
+    }
+}
+
+async fn poll_updates(State(SlidesEndpoint { shared, .. }): State<SlidesEndpoint>, uri: Uri) -> Response {
+    let view = |class: &ClassState| {
+        to_json(&VotingView {
+            join_code: &shared.join_code,
+            students: class.roster.count(),
+            last_class_step: class.voting.last_class_step,
+            tallies: class.voting.tallies(),
+        })
+    };
+    shared.poll_as_projector(&uri, view).await
+}
+
+async fn show_step(State(endpoint): State<SlidesEndpoint>, request: Request) -> Result<Response, Rejection> {
+    let ShowRequest { join_code, step } = read_json(request).await?;
+    if join_code != endpoint.shared.join_code {
+        return Err(Rejection::OtherClass);
+    }
+
+    endpoint.shared.commit(Record::ShowSlides(step)).await?;
+    Ok(acknowledgement())
+}
+
+async fn serve_csv(State(endpoint): State<SlidesEndpoint>) -> Response {
+    let mut table = Vec::new();
+    let result = endpoint
+        .shared
+        .with(|class| class.voting.write_csv(&class.roster, &mut table));
+    result.expect("writing to memory succeeds");
+
+    let headers = [(header::CONTENT_DISPOSITION, "attachment; filename=\"votes.csv\"")];
+    (headers, text_response("text/csv", table)).into_response()
+}
