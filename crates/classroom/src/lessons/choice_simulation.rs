@@ -32,6 +32,10 @@ impl CriterionResult {
     pub(crate) fn describe(&self, unit: &str) -> String {
         let finding = match (self.measured, boolean_statement(&self.claim)) {
             (None, _) => format!("{}: not measured", self.claim),
+            // Rounded to zero, this value would seem to meet a criterion that requires zero.
+            (Some(value), None) if unit == "%" && value > 0.0 && value < 0.05 => {
+                format!("{}: between 0 and 0.1 %", self.claim)
+            }
             (Some(value), None) => format!("{}: {}", self.claim, format_quantity(value, unit).trim_end()),
             (Some(0.0), Some(statement)) => format!("no {statement}"),
             (Some(_), Some(statement)) => statement.to_owned(),
