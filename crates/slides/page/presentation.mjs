@@ -31,7 +31,9 @@ export async function decodeSlides({ runs, slides }) {
 async function decodeRun(data) {
   /** @type {PageData} */
   const page = JSON.parse(await inflate(data));
-  const run = withRingIndexes(buildRun(page, page.systems[0], 0));
+  // A slide can stop at the very end of a truncated run, and only times before the end can be drawn.
+  const minEnd = page.scenario.duration_ns / NS_PER_MS + 1;
+  const run = withRingIndexes(buildRun(page, page.systems[0], 0, minEnd));
   assignFeaturedSale([run]);
   return run;
 }

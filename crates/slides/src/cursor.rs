@@ -7,8 +7,6 @@ use crate::run_state::RunState;
 use crate::slide::Conditions;
 use schism_core::trace::time::ScenarioTime;
 
-const CONTRADICTION_HELP: &str = "change the slide, or undo the change of the seed, the scenario or the store";
-
 /// The state of the runs of a slide at one time.
 #[derive(Clone)]
 pub(crate) struct Cursor<'a> {
@@ -44,7 +42,7 @@ impl<'a> Cursor<'a> {
             let next_times = self.runs.iter().filter_map(|(_, state)| state.next_event_time());
             let Some(next_time) = next_times.min() else {
                 let problem = format!("its event never occurs: at the end, {mismatch}");
-                return Err(SlideError::new(problem, CONTRADICTION_HELP));
+                return Err(SlideError::contradiction(problem));
             };
             self.advance_to(next_time);
         }
@@ -60,7 +58,7 @@ impl<'a> Cursor<'a> {
             "the run contradicts it: at {:.3} s, {mismatch}",
             self.time.as_secs_f64()
         );
-        Err(SlideError::new(problem, CONTRADICTION_HELP))
+        Err(SlideError::contradiction(problem))
     }
 
     /// Replaces each fact in braces with its value, and each run of whitespace with one space.

@@ -12,18 +12,39 @@ pub struct SlideError {
     pub problem: String,
     /// How to correct it.
     pub help: String,
+    /// Whether other runs could satisfy the slide.
+    pub kind: SlideErrorKind,
+}
+
+/// The cause of a [`SlideError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlideErrorKind {
+    /// The slide is invalid as it is written.
+    Malformed,
+    /// Its event does not occur, or one of its conditions does not hold.
+    Contradicted,
 }
 
 impl SlideError {
-    pub(crate) fn new(problem: impl Into<String>, help: impl Into<String>) -> SlideError {
+    /// Creates the error of a malformed slide.
+    pub fn new(problem: impl Into<String>, help: impl Into<String>) -> SlideError {
         SlideError {
             problem: problem.into(),
             help: help.into(),
+            kind: SlideErrorKind::Malformed,
+        }
+    }
+
+    pub(crate) fn contradiction(problem: String) -> SlideError {
+        SlideError {
+            problem,
+            help: "change the slide, or undo the change of the seed, the scenario or the store".into(),
+            kind: SlideErrorKind::Contradicted,
         }
     }
 }
 
-/// An error of [`Deck::present`](crate::Deck::present).
+/// The reason why the slides of a file cannot be presented.
 #[derive(Debug, thiserror::Error)]
 pub enum DeckError {
     /// The file is invalid, or a run contradicts one of its slides.

@@ -2,11 +2,13 @@
 
 use crate::error::{SlideError, find_name};
 use crate::run_state::{NodeState, RunState};
+use schism_core::fault::active_faults::affected_links;
 use schism_core::history::Operation;
 use schism_core::kv::{Key, Response};
 use schism_core::run::CompletedRun;
 use schism_core::scenario::name_suggestions::allowed_names_help;
-use schism_core::trace::Role;
+use schism_core::trace::{HostId, Role};
+use std::collections::BTreeSet;
 
 /// The form of each fact, for error messages.
 const FORMS: &[&str] = &[
@@ -16,10 +18,16 @@ const FORMS: &[&str] = &[
     "leader",
     "started_faults",
     "ended_faults",
+    "distinct_logs",
+    "acknowledged_writes",
+    "double_sales",
     "role(NODE)",
     "term(NODE)",
     "commit(NODE)",
     "log(NODE)",
+    "deleted(NODE)",
+    "votes(NODE)",
+    "reachable(NODE)",
     "purchase(CUSTOMER)",
     "copies(CUSTOMER)",
     "receipts(SEAT)",
@@ -35,10 +43,16 @@ pub(crate) enum Fact {
     Leader,
     StartedFaults,
     EndedFaults,
+    DistinctLogs,
+    AcknowledgedWrites,
+    DoubleSales,
     Role { node: usize },
     Term { node: usize },
     Commit { node: usize },
     Log { node: usize },
+    Deleted { node: usize },
+    Votes { node: usize },
+    Reachable { node: usize },
     Purchase { client: u32 },
     Copies { client: u32 },
     Receipts { seat: Key },
@@ -63,10 +77,16 @@ impl Fact {
             ("leader", "") => Fact::Leader,
             ("started_faults", "") => Fact::StartedFaults,
             ("ended_faults", "") => Fact::EndedFaults,
+            ("distinct_logs", "") => Fact::DistinctLogs,
+            ("acknowledged_writes", "") => Fact::AcknowledgedWrites,
+            ("double_sales", "") => Fact::DoubleSales,
             ("role", _) => Fact::Role { node: node()? },
             ("term", _) => Fact::Term { node: node()? },
             ("commit", _) => Fact::Commit { node: node()? },
             ("log", _) => Fact::Log { node: node()? },
+            ("deleted", _) => Fact::Deleted { node: node()? },
+            ("votes", _) => Fact::Votes { node: node()? },
+            ("reachable", _) => Fact::Reachable { node: node()? },
             ("purchase", _) => Fact::Purchase { client: client()? },
             ("copies", _) => Fact::Copies { client: client()? },
             ("receipts", _) => Fact::Receipts { seat: seat()? },
@@ -84,17 +104,27 @@ impl Fact {
         let has_unknown_contents = nodes.iter().any(|node| node.has_unknown_contents);
 
         match self {
-            Fact::Log { .. } | Fact::Copies { .. } | Fact::Owner { .. } if has_unknown_contents => "unknown".into(),
+            Fact::DistinctLogs | Fact::Log { .. } | Fact::Deleted { .. } | Fact::Copies { .. } | Fact::Owner { .. }
+                if has_unknown_contents =>
+            {
+                "unknown".into()
+            }
             Fact::Nodes => nodes.len().to_string(),
             Fact::Quorum => (nodes.len() / 2 + 1).to_string(),
             Fact::Leaders => nodes.iter().filter(|node| is_leader(node)).count().to_string(),
             Fact::Leader => newest_leader(run, state),
             Fact::StartedFaults => state.started_faults.len().to_string(),
             Fact::EndedFaults => state.ended_faults.len().to_string(),
+            Fact::DistinctLogs => count_distinct_logs(state).to_string(),
+            Fact::AcknowledgedWrites => count_acknowledged_writes(run, state).to_string(),
+            Fact::DoubleSales => count_double_sales(run, state).to_string(),
             Fact::Role { node } => nodes[node].role_name().into(),
             Fact::Term { node } => nodes[node].term.to_string(),
             Fact::Commit { node } => nodes[node].commit_index.to_string(),
             Fact::Log { node } => format_log(&nodes[node]),
+            Fact::Deleted { node } => nodes[node].deleted_entries.to_string(),
+            Fact::Votes { node } => count_votes(state, node).to_string(),
+            Fact::Reachable { node } => count_reachable(run, state, node).to_string(),
             Fact::Purchase { client } => purchase_status(run, state, client).into(),
             Fact::Copies { client } => count_copies(run, state, client).to_string(),
             Fact::Receipts { seat } => count_receipts(run, state, seat).to_string(),
@@ -121,15 +151,46 @@ fn format_log(node: &NodeState) -> String {
     terms.join(" ")
 }
 
+fn count_distinct_logs(state: &RunState) -> usize {
+    let logs: BTreeSet<_> = state.nodes.iter().map(NodeState::log_terms).collect();
+    logs.len()
+}
+
+/// Returns the host of the node at `index`. Host 0 is the world.
+fn host_of(index: usize) -> HostId {
+    HostId(index as u16 + 1)
+}
+
+fn count_votes(state: &RunState, candidate: usize) -> usize {
+    let term = state.nodes[candidate].term;
+    let is_voter = |node: &&NodeState| node.term == term && node.voted_for == Some(host_of(candidate));
+    state.nodes.iter().filter(is_voter).count()
+}
+
+fn count_reachable(run: &CompletedRun, state: &RunState, sender: usize) -> usize {
+    let mut blocked = Vec::new();
+    for (&index, &role_holders) in &state.started_faults {
+        let kind = &run.plan.faults()[index as usize].kind;
+        if kind.is_partition() && !state.ended_faults.contains(&index) {
+            blocked.extend(affected_links(kind, &run.plan.spec.topology, role_holders));
+        }
+    }
+
+    let nodes = run.trace.node_ids().zip(&state.nodes);
+    nodes
+        .filter(|(id, node)| node.role().is_some() && !blocked.contains(&(host_of(sender), *id)))
+        .count()
+}
+
 /// Returns the operations of the script that have started. The final checks of a run are not among them.
-fn purchases<'a>(run: &'a CompletedRun, state: &RunState) -> impl Iterator<Item = &'a Operation> {
+fn started_operations<'a>(run: &'a CompletedRun, state: &RunState) -> impl Iterator<Item = &'a Operation> {
     let last_id = run.spec.script.last().map_or(0, |operation| operation.id);
     let operations = run.history.operations.iter();
     operations.filter(move |operation| operation.id <= last_id && operation.start <= state.time)
 }
 
 fn latest_purchase<'a>(run: &'a CompletedRun, state: &RunState, client: u32) -> Option<&'a Operation> {
-    purchases(run, state)
+    started_operations(run, state)
         .filter(|purchase| purchase.client == client)
         .max_by_key(|purchase| purchase.start)
 }
@@ -158,9 +219,23 @@ fn count_copies(run: &CompletedRun, state: &RunState, client: u32) -> usize {
 }
 
 fn count_receipts(run: &CompletedRun, state: &RunState, seat: Key) -> usize {
-    purchases(run, state)
+    started_operations(run, state)
         .filter(|purchase| purchase.key() == seat && purchase.end <= state.time)
         .filter(|purchase| purchase.outcome() == Some(Response::Swapped))
+        .count()
+}
+
+fn count_double_sales(run: &CompletedRun, state: &RunState) -> usize {
+    let seats: BTreeSet<Key> = started_operations(run, state).map(Operation::key).collect();
+    seats
+        .into_iter()
+        .filter(|seat| count_receipts(run, state, *seat) > 1)
+        .count()
+}
+
+fn count_acknowledged_writes(run: &CompletedRun, state: &RunState) -> usize {
+    started_operations(run, state)
+        .filter(|operation| operation.op.is_write() && operation.end <= state.time && operation.outcome().is_some())
         .count()
 }
 
@@ -170,7 +245,7 @@ fn agreed_owner(run: &CompletedRun, state: &RunState, seat: Key) -> String {
         return "disputed".into();
     }
 
-    let Some(purchase) = purchases(run, state).find(|purchase| Some(&purchase.request_id) == owner) else {
+    let Some(purchase) = started_operations(run, state).find(|purchase| Some(&purchase.request_id) == owner) else {
         return "nobody".into();
     };
     match run.spec.settings.names.clients.get(purchase.client as usize) {

@@ -14,10 +14,12 @@ mod page;
 mod presentation;
 mod run_state;
 mod slide;
+mod truncation;
 
 pub use deck::Deck;
-pub use error::{DeckError, SlideError};
+pub use error::{DeckError, SlideError, SlideErrorKind};
 pub use page::SCRIPT_MODULES;
 pub use presentation::{CheckedQuestion, CheckedSlide, Presentation, ShownRun};
 pub use run_state::{NodeState, RunState};
-pub use slide::{Question, Slide};
+pub use slide::{Conditions, Question, Slide};
+pub use truncation::truncate_run;

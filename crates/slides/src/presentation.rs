@@ -3,10 +3,11 @@
 use crate::cursor::Cursor;
 use crate::error::{SlideError, find_name};
 use crate::slide::{Question, Slide};
-use schism_core::report::html::viewer_data::encode_runs;
+use schism_core::report::html::viewer_data::{compress_to_base64, runs_to_json};
 use schism_core::run::CompletedRun;
 use schism_core::trace::time::ScenarioTime;
 use serde::{Serialize, Serializer};
+use serde_json::json;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -32,7 +33,11 @@ pub struct ShownRun {
 }
 
 fn serialize_run<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
-    encode_runs(std::slice::from_ref(run), None).serialize(serializer)
+    let mut data = runs_to_json(std::slice::from_ref(run), None);
+
+    // No slide shows the verdict or the metrics, which would reveal how a truncated run ends.
+    data["systems"][0]["outcome"] = json!({"system": run.outcome.system, "violations": run.outcome.violations});
+    compress_to_base64(&data.to_string()).serialize(serializer)
 }
 
 /// A [`Slide`] with times in place of its events, and values in place of its facts.
@@ -137,7 +142,7 @@ impl Presentation {
     }
 
     /// Returns the time at which the last slide with any of `runs` stopped.
-    fn last_shown_time(&self, runs: &[usize]) -> ScenarioTime {
+    pub(crate) fn last_shown_time(&self, runs: &[usize]) -> ScenarioTime {
         let shares_a_run = |slide: &&CheckedSlide| slide.runs.iter().any(|run| runs.contains(run));
         let previous = self.slides.iter().rfind(shares_a_run);
         previous.map_or(ScenarioTime::ZERO, |slide| slide.until)

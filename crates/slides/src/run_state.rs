@@ -1,5 +1,6 @@
 //! The state of a run at one time, reconstructed from its trace.
 
+use schism_core::fault::topology::RoleHolders;
 use schism_core::kv::{Key, RequestId};
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId, KeyScope, Role, Trace};
@@ -18,6 +19,8 @@ pub struct NodeState {
     pub(crate) has_unknown_contents: bool,
     /// The purchase that owns each seat in this node's store.
     pub(crate) owners: BTreeMap<Key, RequestId>,
+    /// The number of entries that the node has removed from the end of its log.
+    pub(crate) deleted_entries: usize,
     is_crashed: bool,
     roles: BTreeMap<KeyScope, Role>,
     /// The entries by index.
@@ -66,7 +69,8 @@ impl NodeState {
         is_in_log || self.owners.values().any(|owner| *owner == request)
     }
 
-    fn apply(&mut self, event: EventKind) {
+    /// Applies the next event of this node.
+    pub fn apply(&mut self, event: EventKind) {
         match event {
             EventKind::Start => self.is_crashed = false,
             EventKind::Crash => {
@@ -84,7 +88,10 @@ impl NodeState {
             EventKind::Append { at, command, .. } => {
                 self.log.insert(at.index, LogEntry { term: at.term, command });
             }
-            EventKind::Truncate { from } => self.log.retain(|index, _| *index < from),
+            EventKind::Truncate { from } => {
+                let deleted = self.log.split_off(&from);
+                self.deleted_entries += deleted.len();
+            }
             EventKind::Commit { upto } => self.commit_index = upto.index,
             EventKind::Apply { request_id, key, entry } => {
                 // A system with a log also applies the purchases that it refuses. Other systems record only writes.
@@ -107,8 +114,8 @@ pub struct RunState<'a> {
     /// The state of each node, starting with `n1`.
     pub nodes: Vec<NodeState>,
     pub(crate) time: ScenarioTime,
-    /// The faults that have started, by their index in the schedule.
-    pub(crate) started_faults: BTreeSet<u32>,
+    /// The faults that have started, by their index in the schedule, and the nodes that their roles denote.
+    pub(crate) started_faults: BTreeMap<u32, RoleHolders>,
     pub(crate) ended_faults: BTreeSet<u32>,
     later_events: &'a [Event],
 }
@@ -119,7 +126,7 @@ impl<'a> RunState<'a> {
         let mut state = RunState {
             nodes: vec![NodeState::default(); trace.nodes],
             time,
-            started_faults: BTreeSet::new(),
+            started_faults: BTreeMap::new(),
             ended_faults: BTreeSet::new(),
             later_events: &trace.events,
         };
@@ -147,8 +154,11 @@ impl<'a> RunState<'a> {
         let is_node = (1..=self.nodes.len()).contains(&event.host.index());
 
         match event.kind {
-            EventKind::FaultStart { fault, .. } => {
-                self.started_faults.insert(fault);
+            EventKind::FaultStart { fault, resolved } => {
+                self.started_faults.insert(fault, resolved.into());
+            }
+            EventKind::FollowerResolved { fault, follower } => {
+                self.started_faults.entry(fault).or_default().follower = Some(follower);
             }
             EventKind::FaultEnd { fault } => {
                 self.ended_faults.insert(fault);

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// The value that each of several facts must have, as in `{ "raft.copies(Ana)" = 2 }`.
-pub(crate) type Conditions = BTreeMap<String, toml::Value>;
+pub type Conditions = BTreeMap<String, toml::Value>;
 
 /// A slide, which asks a question, plays its runs to an event, and then states the result.
 ///
@@ -34,6 +34,23 @@ pub struct Slide<Q = Question> {
     /// The notes for the teacher.
     #[serde(default)]
     pub notes: String,
+}
+
+impl<Q> Slide<Q> {
+    /// Returns the slide with a question of another form.
+    pub fn with_question<R>(self, question: Option<R>) -> Slide<R> {
+        Slide {
+            title: self.title,
+            question,
+            show: self.show,
+            from: self.from,
+            until: self.until,
+            then_ms: self.then_ms,
+            expect: self.expect,
+            text: self.text,
+            notes: self.notes,
+        }
+    }
 }
 
 /// A multiple-choice question.

@@ -26,11 +26,12 @@ const EFFECT_EVENTS = new Set([
  * @param {PageData} page
  * @param {RunData} raw
  * @param {number} index
+ * @param {number} [minEnd] A time in ms until which the run lasts even if it has no more events.
  */
-export function buildRun(page, raw, index) {
+export function buildRun(page, raw, index, minEnd = 0) {
   const events = decodeEvents(raw.events);
   const operations = decodeOperations(raw.operations);
-  const end = events.count ? events.t[events.count - 1] : page.scenario.duration_ns / 1e6;
+  const end = events.count ? Math.max(minEnd, events.t[events.count - 1]) : page.scenario.duration_ns / 1e6;
   // An operation that was still in flight when the run was aborted is drawn as ending with the run.
   for (const operation of operations) operation.end ??= end;
 

@@ -6,24 +6,23 @@ use super::list_command;
 use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
+use crate::lessons::lesson_slides::LessonPresentation;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{self, LessonFile, LessonVariant, VariantComparison, case_study};
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_html;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
-use crate::report::raft_replay::render_raft_report;
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
 use crate::report::terminal_text::{format_assumptions, format_claims, format_introduction, split_paragraphs};
 use clap::{Args, Subcommand};
-use schism::run::{self, RunOptions};
+use schism::run;
 use schism::scenario::name_suggestions::allowed_names_help;
-use schism::scenario::{self, size_limits};
+use schism::scenario::size_limits;
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files::portable_scenario_arg;
 use schism_commands::{CliError, CommandStatus, SeedArg, Terminal};
-use schism_core::report::html::render_html_report;
 use schism_core::report::json_lines::to_json_line;
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text};
@@ -63,8 +62,8 @@ struct PredictionArgs {
     /// Show the results without answering.
     #[arg(long, conflicts_with_all = ["answer", "student"])]
     reveal: bool,
-    /// Also write the results to FILE as a standalone HTML page.
-    #[arg(long, value_name = "FILE", requires = "reveal")]
+    /// Write the lesson's slides to FILE or, if it has none, the charts of --reveal.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student"])]
     html: Option<PathBuf>,
 }
 
@@ -75,6 +74,7 @@ impl PredictionArgs {
             ("--student", self.student.is_some()),
             ("--answer", self.answer.is_some()),
             ("--reveal", self.reveal),
+            ("--html", self.html.is_some()),
         ];
         given
             .into_iter()
@@ -173,6 +173,17 @@ impl LessonArgs {
         let mut lesson_file = lesson_file.with_shuffled_choices(seed);
         let submission_path = self.submission_path(name, &lesson_file)?;
 
+        // Slides ask the questions themselves.
+        if options.html.is_some() && !options.reveal {
+            if lesson_file.lesson.slides.is_empty() {
+                return Err(CliError::Usage(format!(
+                    "`{name}` has no slides; add --reveal to write charts of its results"
+                )));
+            }
+            update_answer_key(&mut lesson_file, seed, terminal)?;
+            return self.write_html(name, &lesson_file, None, terminal);
+        }
+
         // Reject invalid answers before any output, unless the questions depend on the runs.
         if !lesson_file.lesson.needs_answer_key() {
             options.parse_answers(&lesson_file)?;
@@ -180,7 +191,7 @@ impl LessonArgs {
 
         // A student who passes `--answer` has already read the introduction and the questions.
         if options.answer.is_none() && !terminal.json {
-            let background = split_paragraphs(&lesson_file.lesson.background);
+            let background = split_paragraphs(&lesson_file.lesson.introduction());
             let text = format_introduction(&lesson_file.name, &lesson_file.title, &background, terminal.style);
             print_text(terminal, &text);
         }
@@ -202,12 +213,33 @@ impl LessonArgs {
             self.print_results(name, &lesson_file, &results, submission_path.as_deref(), terminal);
         }
 
+        self.write_html(name, &lesson_file, Some(&results), terminal)
+    }
+
+    /// Writes the slides, or else the charts of the results, if `--html` was given. Returns the command's status.
+    fn write_html(
+        &self,
+        name: &str,
+        lesson_file: &LessonFile,
+        results: Option<&LessonResults>,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let status = results.map_or(CommandStatus::Expected, LessonResults::status);
+        let Some(path) = &self.prediction.html else {
+            return Ok(status);
+        };
+
+        let seed = self.seed.seed;
+        let page = match results {
+            Some(results) if lesson_file.lesson.slides.is_empty() => {
+                lesson_html::render_lesson_report(lesson_file, &results.comparison, &reveal_command(name, seed))
+            }
+            _ => render_slides(lesson_file, seed, terminal)?,
+        };
+
         let mut write_errors = DeferredWriteErrors::default();
-        if let Some(path) = &options.html {
-            let page = render_html(name, &lesson_file, &results.comparison)?;
-            write_errors.write_html(&page, path, terminal)?;
-        }
-        Ok(write_errors.final_status(results.status()))
+        write_errors.write_html(&page, path, terminal)?;
+        Ok(write_errors.final_status(status))
     }
 
     /// Shows the questions, takes the answers from `--answer` or from the terminal, and simulates all variants. Returns
@@ -410,26 +442,20 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     LessonFile::parse(name, &text).map_err(CliError::from)
 }
 
-/// Renders the results as HTML. For a lesson on Raft, or if a scenario has the same name as the lesson, this renders
-/// the runs in the HTML viewer instead.
-fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantComparison) -> Result<String, CliError> {
-    let seed = comparison.seed;
-    if let Some(page) = render_raft_report(lesson_file, seed)? {
-        return Ok(page);
+/// Renders the slides of a lesson, and lists those that do not apply.
+fn render_slides(lesson_file: &LessonFile, seed: u64, terminal: &mut Terminal) -> Result<String, CliError> {
+    let LessonPresentation { presentation, notices } = lesson_file.present(seed)?;
+    if presentation.slides.is_empty() {
+        return Err(CliError::input(format!(
+            "no slide applies; correct or remove them:\n{}",
+            notices.join("\n")
+        )));
     }
 
-    let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
-        let command = reveal_command(name, seed);
-        return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));
-    };
-
-    let mut systems = crate::lessons::raft_script::classroom_systems();
-    systems.retain(|system| scenario.settings.expect.contains_key(system.name()));
-    let options = RunOptions::default().with_message_descriptions(true);
-    let runs = run::compare(scenario, &systems, seed, &options)?;
-
-    let command = format!("schism compare {name} --seed {seed} --sim fast");
-    Ok(render_html_report(&runs.runs, Some(&runs), &command))
+    for notice in notices {
+        terminal.print_note(&wrap_text(&notice, LINE_WIDTH, 0));
+    }
+    Ok(presentation.to_html())
 }
 
 /// For a modified lesson, determines the correct choices by simulation and lists the questions that no longer apply.
@@ -463,7 +489,7 @@ fn print_questions(lesson_file: &LessonFile, comparison: &VariantComparison, ter
         "version": lesson_file.lesson.version,
         "seed": comparison.seed,
         "variants": lesson_file.model.variant_names(),
-        "background": lesson_file.lesson.background,
+        "background": lesson_file.lesson.introduction(),
         "evidence": tables,
         "questions": view.questions,
     });

@@ -58,6 +58,9 @@ pub struct LessonFile {
     pub lesson: LessonText,
     /// The values of the placeholders in the text.
     pub values: LessonValues,
+    /// The name and the contents of the file, for errors that only a run reveals.
+    pub(super) file_name: String,
+    pub(super) source: String,
 }
 
 impl std::fmt::Debug for LessonFile {
@@ -170,6 +173,8 @@ impl LessonFile {
             decides: raw.decides,
             lesson,
             values,
+            file_name: file.to_owned(),
+            source: text.clone(),
         })
     }
 }

@@ -8,11 +8,10 @@ use super::choice_simulation;
 use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
+use super::slide_text::{LessonSlide, fill_slide};
 use super::text_template::TextValues;
 use schism::rng;
 use schism::run::RunError;
-use schism::scenario;
-use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -22,14 +21,19 @@ use std::collections::BTreeMap;
 pub struct LessonText {
     /// The lesson's version. Increment it whenever a change alters the meaning of an existing answer.
     pub version: u32,
-    /// The background that is shown before any run. It must not reveal an answer.
+    /// The background that is shown before the questions, after any introductory slides. It must not reveal an answer.
+    #[serde(default)]
     pub background: String,
     /// The variant whose evidence is shown.
     pub evidence: String,
     /// The takeaway, which is shown at the end.
     pub takeaway: String,
-    /// The scenario whose run is animated in the browser after the student answers.
-    pub animation: Option<String>,
+    /// The title of the picture of each variant that the slides show.
+    #[serde(default)]
+    pub runs: BTreeMap<String, String>,
+    /// The slides. Those before the first question introduce the lesson.
+    #[serde(default)]
+    pub slides: Vec<LessonSlide>,
     /// The questions, in order.
     pub questions: Vec<Question>,
     /// The questions that do not apply to this file's parameters, by their number in the file.
@@ -64,24 +68,13 @@ impl LessonText {
     /// Checks that every question is well-formed and has an answer.
     ///
     /// # Errors
-    /// Returns an error if a question is invalid, or if the lesson names an unknown variant or scenario.
+    /// Returns an error if a question is invalid, or if the lesson names an unknown variant.
     pub(crate) fn validate(&self, model: &dyn LessonModel) -> Result<(), ValidationError> {
-        if model.variant(&self.evidence).is_none() {
-            let help = format!("allowed: {}", model.variant_names().join(", "));
-            return Err(ValidationError::new(
-                format!("unknown variant `{}`", self.evidence),
-                help,
-            ));
-        }
-
-        if let Some(animation) = &self.animation
-            && scenario::find_built_in(animation).is_none()
-        {
-            let names = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
-            return Err(ValidationError::new(
-                format!("unknown scenario `{animation}`"),
-                allowed_names_help(animation, names),
-            ));
+        for variant in self.runs.keys().chain([&self.evidence]) {
+            if model.variant(variant).is_none() {
+                let help = format!("allowed: {}", model.variant_names().join(", "));
+                return Err(ValidationError::new(format!("unknown variant `{variant}`"), help));
+            }
         }
 
         if self.questions.is_empty() && self.skipped.is_empty() {
@@ -108,12 +101,23 @@ impl LessonText {
             question.number = number;
             question.fill(values)?;
         }
+
+        for title in lesson.runs.values_mut() {
+            *title = values.fill(title)?.text;
+        }
+        for slide in &mut lesson.slides {
+            fill_slide(slide, values)?;
+        }
         Ok(lesson)
     }
 
-    /// Returns the background, the takeaway, and every prompt, choice and explanation.
+    /// Returns the background, the takeaway, the narration, and every prompt, choice and explanation.
     pub fn texts(&self) -> Vec<&str> {
         let mut texts = vec![self.background.as_str(), &self.takeaway];
+        for slide in &self.slides {
+            texts.extend(slide.title.as_deref());
+            texts.push(&slide.text);
+        }
         for question in &self.questions {
             texts.push(&question.prompt);
             texts.extend(question.explanation.as_deref());

@@ -7,6 +7,7 @@
 //! * [`lesson_file`], `model_description`: the TOML formats.
 //! * [`lesson_text`]: the text and questions for a class.
 //! * [`text_template`], [`lesson_values`]: the placeholders and conditions in that text, and their values.
+//! * [`slide_text`], [`lesson_slides`]: the slides in a lesson file, and their presentation on the lesson's runs.
 //! * `explanations`: the text that is shown after the runs.
 //! * [`question`]: grading of answers.
 //! * [`choice_simulation`]: choices that can be simulated.
@@ -29,6 +30,7 @@ pub mod evidence_tables;
 mod explanations;
 pub mod lesson_file;
 pub mod lesson_registry;
+pub mod lesson_slides;
 pub mod lesson_text;
 pub mod lesson_values;
 pub(crate) mod model_description;
@@ -38,6 +40,7 @@ pub mod predictions;
 pub mod question;
 pub mod raft_script;
 mod request_tracing;
+pub mod slide_text;
 pub mod text_template;
 pub mod variant_comparison;
 

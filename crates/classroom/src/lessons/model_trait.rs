@@ -6,12 +6,13 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
 use super::text_template::TextValues;
-use schism::run::RunError;
+use schism::run::{CompletedRun, RunError};
 use schism::scenario::{ScenarioError, TomlDocument};
 use schism::trace::digest::Digest;
 use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use schism_core::metrics::request_spans::RequestTimeline;
+use schism_slides::truncate_run;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ops::RangeInclusive;
@@ -107,9 +108,23 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
         Vec::new()
     }
 
-    /// Returns the script of a variant, if the lesson is shown in the Raft view.
+    /// Returns the script of a variant, if the lesson is about the Raft paper.
     fn raft_script(&self, _variant: &str) -> Option<RaftScript> {
         None
+    }
+
+    /// Runs one variant for the lesson's slides. Returns `None` if the variant is not a cluster that they can draw.
+    ///
+    /// # Errors
+    /// Returns an error if the simulation cannot be run.
+    fn run_for_slides(&self, setup: &VariantSetup) -> Result<Option<CompletedRun>, RunError> {
+        let Some(script) = self.raft_script(setup.variant) else {
+            return Ok(None);
+        };
+
+        let mut run = script.run(setup.seed)?;
+        truncate_run(&mut run, script.end());
+        Ok(Some(run))
     }
 
     /// Adds the predictions, which follow from the parameters alone.
@@ -265,7 +280,12 @@ fn find_out_of_range(model: &impl LessonModel) -> Option<(&'static str, Validati
         if allowed.contains(&value) {
             return None;
         }
-        let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
+
+        let help = if allowed.is_empty() {
+            "the other parameters leave no valid value; move them closer to their original values".to_owned()
+        } else {
+            format!("allowed: {} to {}", allowed.start(), allowed.end())
+        };
         Some((field, ValidationError::new(format!("`{field}` is {value}"), help)))
     };
 

@@ -21,7 +21,7 @@ pub(super) const ELECTED_MS: u64 = 2 * LOCAL_MS + LOCAL_MS / 2;
 /// The earliest time at which a script can make a node time out. At time 0, the node has no timer yet.
 pub(super) const START_MS: u64 = 1;
 /// The shortest election timeout, after which `n1` starts the first election unless the script has started one.
-pub(super) const ELECTION_MIN_MS: u64 = 6000;
+const ELECTION_MIN_MS: u64 = 6000;
 /// The only key.
 const KEY: Key = Key(0);
 
@@ -45,8 +45,6 @@ pub struct RaftScript {
     pub(crate) system: System,
     /// The moment at which the student predicts what happens next.
     pub(crate) question_ms: u64,
-    /// The moment that each paragraph of the background describes, if the browser presents them one at a time.
-    pub(crate) paragraph_ms: Vec<u64>,
     /// The end of the part of the run that the lesson is about. The clients' final checks follow it.
     pub(crate) end_ms: u64,
     /// The time after which a client gives up a request.
@@ -74,7 +72,6 @@ impl RaftScript {
         RaftScript {
             system: RAFT_PAPER,
             question_ms: 0,
-            paragraph_ms: Vec::new(),
             end_ms: 0,
             client_timeout_ms: 12 * LOCAL_MS,
             sites: sites.to_vec(),
@@ -134,15 +131,6 @@ impl RaftScript {
     pub(super) fn read(&mut self, at_ms: u64, node: u16) {
         let op = Op::Get { key: KEY };
         self.requests.push(ClientRequest { at_ms, node, op });
-    }
-
-    /// Returns whether two scripts differ at most in their systems.
-    pub(crate) fn has_same_schedule(&self, other: &RaftScript) -> bool {
-        *self
-            == RaftScript {
-                system: self.system,
-                ..other.clone()
-            }
     }
 
     /// Runs and checks the script.

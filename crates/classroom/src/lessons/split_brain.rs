@@ -7,7 +7,6 @@ use super::model_trait::{DerivedValue, LessonModel, VariantResults, VariantSetup
 use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
-use super::raft::node_states::states_at;
 use super::replication_helpers::{
     OperationFilter, OperationKind, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table,
     majority, partition, percent_served, run_checked, site,
@@ -16,10 +15,11 @@ use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism::fault::kinds::Crash;
 use schism::history::{Operation, OperationStatus};
 use schism::kv::{Key, Response};
-use schism::run::{CompletedRun, RunError, System, generate};
+use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism::scenario::{RunSpec, ScriptedOp, SiteConfig};
 use schism::trace::Role;
 use schism_core::fault::schedule::{Fault, Target};
+use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 
 const DUAL_PRIMARY: &str = "dual-primary";
@@ -250,8 +250,8 @@ impl SplitBrain {
         let kind = OperationKind::Any;
         let served = |sites| percent_served(run, OperationFilter { sites, period, kind });
 
-        let states = states_at(&run.trace, time_from_secs(period.until_s));
-        let leaders = states.iter().filter(|state| state.role == Some(Role::Leader));
+        let states = RunState::at(&run.trace, time_from_secs(period.until_s)).nodes;
+        let leaders = states.iter().filter(|state| state.role() == Some(Role::Leader));
 
         let mut measured = vec![
             Measurement::new(WEST, served(&["west"])),
@@ -282,6 +282,14 @@ impl Votes {
         } else {
             claims.add_exact(LEADERS, variant, 1, "the east has no quorum, so it cannot replace n1");
         }
+    }
+}
+
+fn system_of(variant: &str) -> System {
+    if variant == DUAL_PRIMARY {
+        schism_kv::DUAL_PRIMARY
+    } else {
+        schism_kv::RAFT
     }
 }
 
@@ -368,13 +376,14 @@ impl LessonModel for SplitBrain {
         vec![partition([&["east"], &["west"]], self.partition_at_s, self.partition_s)]
     }
 
-    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let system = if setup.variant == DUAL_PRIMARY {
-            schism_kv::DUAL_PRIMARY
-        } else {
-            schism_kv::RAFT
-        };
+    fn run_for_slides(&self, setup: &VariantSetup) -> Result<Option<CompletedRun>, RunError> {
+        let system = system_of(setup.variant);
+        let options = RunOptions::default().with_message_descriptions(true);
+        execute(&self.spec(setup, system)?, system, &options).map(Some)
+    }
 
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let system = system_of(setup.variant);
         let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
         run_checked(&self.spec(setup, system)?, system, evidence, |run| self.measure(run))
     }

@@ -7,6 +7,7 @@ use crate::report::student_submission::InvalidStudentId;
 use schism::rng::seed_range::SeedError;
 use schism::run::RunError;
 use schism::scenario::name_suggestions::allowed_names_help;
+use schism_slides::DeckError;
 
 /// An error that the page shows to the user.
 #[derive(Debug, thiserror::Error)]
@@ -28,4 +29,6 @@ pub(crate) enum RequestError {
     Answer(#[from] ValidationError),
     #[error(transparent)]
     Run(#[from] RunError),
+    #[error(transparent)]
+    Slides(#[from] DeckError),
 }

@@ -7,7 +7,6 @@ use crate::lessons::case_study::{CaseStudy, all_cases};
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
-use crate::report::raft_replay::{LessonStage, render_replays};
 use crate::report::student_submission::{Submission, parse_student_id};
 use schism_core::report::json_lines::to_json_line;
 use schism_playground::engine::{JsonSeed, build_target};
@@ -81,7 +80,7 @@ pub(super) fn list() -> String {
     to_json_line("lessons", json!({"lessons": lessons, "cases": cases}))
 }
 
-/// Returns a lesson's evidence and questions, running only the variant that provides the evidence.
+/// Returns a lesson's introduction, evidence and questions, running only the variants that they show.
 ///
 /// # Errors
 /// Returns an error if the lesson, student ID or seed is invalid, or if the run is cancelled.
@@ -95,8 +94,8 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
     )?;
 
     let view = LessonPrompt::new(&lesson_file, &comparison);
-    let replays = render_replays(&lesson_file, seed, LessonStage::Unanswered)?;
-    let extra_fields = json!({"student": request.student, "replays": replays});
+    let presentation = lesson_file.present_introduction(seed)?;
+    let extra_fields = json!({"student": request.student, "presentation": presentation});
     Ok(build_response("lesson", seed, view, extra_fields))
 }
 
@@ -134,8 +133,8 @@ pub(super) fn grade(
         view: review,
         more: LessonRunsView::new(&lesson_file, &comparison),
     };
-    let replays = render_replays(&lesson_file, seed, LessonStage::Answered)?;
-    let extra_fields = json!({"command": command, "file": submission_file, "replays": replays});
+    let presentation = lesson_file.present(seed)?;
+    let extra_fields = json!({"command": command, "file": submission_file, "presentation": presentation});
     Ok(build_response("answered", seed, view, extra_fields))
 }
 
@@ -164,11 +163,13 @@ mod tests {
     #[test]
     fn solutions_are_not_revealed_before_answering() {
         for lesson_file in crate::lessons::builtin_lessons() {
-            let mut lesson = send(&json!({"request": "lesson", "lesson": lesson_file.name}));
+            let lesson = send(&json!({"request": "lesson", "lesson": lesson_file.name}));
             assert_eq!(lesson["kind"], "lesson", "{lesson}");
 
-            // The viewer's script is not part of the lesson. A browser test checks where its run ends.
-            lesson["replays"].take();
+            // A browser test decodes the runs, and checks where they end.
+            for slide in lesson["presentation"]["slides"].as_array().unwrap() {
+                assert!(slide["question"].is_null() && slide["notes"] == "", "{slide}");
+            }
             let text = lesson.to_string();
 
             let choices = lesson_file

@@ -105,8 +105,6 @@ pub(crate) struct LessonReview<'a> {
     modelled: &'a [String],
     /// The paragraphs of the takeaway.
     pub takeaway: Vec<String>,
-    /// The scenario whose run is shown as an animation.
-    animation: Option<&'a str>,
     /// The digest of all runs.
     pub digest: Digest,
 }
@@ -145,7 +143,6 @@ impl<'a> LessonReview<'a> {
             assumptions: lesson_file.model.assumptions(),
             modelled: lesson_file.model.modelled_effects(),
             takeaway: split_paragraphs(&explained.takeaway),
-            animation: lesson_file.lesson.animation.as_deref(),
             digest: comparison.digest(),
         }
     }

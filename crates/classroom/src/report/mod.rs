@@ -4,7 +4,6 @@
 //! * [`case_study_view`]: a case study in progress.
 //! * [`evidence_chart`]: tables converted to charts.
 //! * [`lesson_html`]: a lesson's results as a standalone HTML page.
-//! * `raft_replay`: the runs of a lesson on Raft as pages of the HTML viewer.
 //! * [`terminal_text`]: claims, tables and choices as 80-column text.
 //! * [`student_submission`]: the file that a student submits.
 //! * `class_report`: a class's submissions as a standalone HTML page.
@@ -14,6 +13,5 @@ pub(crate) mod class_report;
 pub mod evidence_chart;
 pub mod lesson_html;
 pub mod lesson_view;
-pub(crate) mod raft_replay;
 pub mod student_submission;
 pub mod terminal_text;

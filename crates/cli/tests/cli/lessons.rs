@@ -789,19 +789,32 @@ fn scenario_is_rejected_as_a_lesson() {
     assert_contains(&output.err, "scenario.toml is not a lesson file");
 }
 
-/// A lesson about the built-in systems also includes the command that compares their runs.
 #[test]
-fn lesson_is_written_as_html() {
+fn lesson_is_written_as_slides_or_else_as_charts() {
     let dir = TestDir::new();
-    for (name, expected) in [
-        ("retry-storm", "claims hold"),
-        ("raft-figure-8", "raft-paper and raft-paper-figure-8"),
-        ("split-brain", "schism compare split-brain --seed 7"),
+    for (arguments, expected) in [
+        ("retry-storm --reveal", "claims hold"),
+        ("raft-figure-8", "text of the slide"),
+        ("split-brain --reveal", "text of the slide"),
     ] {
-        dir.run_expecting(exit::OK, &format!("lesson {name} --seed 7 --reveal --html page.html"));
+        dir.run_expecting(exit::OK, &format!("lesson {arguments} --seed 7 --html page.html"));
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
-        assert!(page.contains(expected), "{name}");
+        assert!(page.contains(expected), "{arguments}");
     }
+}
+
+#[test]
+fn edited_lesson_names_the_slides_that_it_leaves_out() {
+    let dir = TestDir::new();
+    let text = include_str!("../../../classroom/lessons/raft-figure-8.toml");
+    dir.write(
+        "mine.toml",
+        &text.replace("current_term_copies = 3", "current_term_copies = 2"),
+    );
+
+    let output = dir.run_expecting(exit::OK, "lesson mine.toml --html page.html");
+    assert_contains(&output.out, "slide 9 is left out");
+    assert!(dir.path("page.html").exists());
 }
 
 mod chapters {

@@ -16,17 +16,15 @@ import {
   valueToSlider,
 } from "../../../playground/page/lesson_url.mjs";
 import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import { answerQuestions, NEXT_BUTTON, readResults, skipIntroduction } from "./lesson_steps.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
 const fixture = setUpPlayground();
 after(() => fs.rmSync(scratch, { recursive: true }));
 
 const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, ...options });
-const SUBMIT_BUTTON = "form.predict button[type=submit]";
-const reveal = async (page) => {
-  await page.click(SUBMIT_BUTTON);
-  await page.locator("#outcome:not([hidden])").waitFor({ timeout: 120_000 });
-};
+/** Valid answers to two lessons. */
+const GUESSES = { "retry-storm": ["50", /^a\)/, /^a\)/], "latency-not-bandwidth": ["50", /^a\)/] };
 
 test("lesson and case parameters round-trip through the URL fragment", () => {
   assert.ok(isLessonHash("#lessons"));
@@ -71,24 +69,28 @@ testWithEngine(
   "a student predicts, sees the results, and saves an answer that grading accepts",
   async (engine) => {
     const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
-    assert.match(await page.locator("main").innerText(), /The stall is over/);
+    assert.match(await page.locator("main").innerText(), /A service receives/);
     assert.ok((await page.locator(".many svg").count()) >= 6, "the evidence is drawn");
     // No results are shown, and nothing runs, until every question is answered.
     assert.equal(await page.locator("#outcome").isVisible(), false);
     assert.doesNotMatch(await page.locator("main").innerText(), /trigger, not the cause|metastable/);
-    await page.getByLabel(/A retry budget/).check();
-    await page.getByLabel(/After random delays/).check();
-    const letters = await page
-      .locator("input[type=radio]:checked")
-      .evaluateAll((all) => all.map(({ value }) => value).join());
-    await page.click(SUBMIT_BUTTON);
-    assert.match(await page.locator("[role=alert]").innerText(), /question 1 first/);
-    await page.getByRole("spinbutton").fill("150");
-    await page.click(SUBMIT_BUTTON);
-    await page.getByText(/is out of range/).waitFor({ timeout: 60_000 });
-    await page.getByRole("spinbutton").fill("0");
-    await reveal(page);
-    assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
+    await skipIntroduction(page);
+    await page.click(NEXT_BUTTON);
+    assert.match(await page.locator("[role=alert]").innerText(), /this question first/);
+    await answerQuestions(page, ["150"]);
+    assert.match(await page.locator("[role=alert]").innerText(), /100/);
+
+    // A reload keeps both unfinished answers and the results.
+    await answerQuestions(page, ["0", /A retry budget/]);
+    await page.reload();
+    await page.getByText("Question 3").waitFor({ timeout: 60_000 });
+    await answerQuestions(page, [/After random delays/]);
+    const results = await readResults(page);
+    assert.match(results, /^Results: 3 of 3 correct\s+Save ada-retry-storm.json\s+Your teacher does not have/);
+    await page.reload();
+    assert.equal(await readResults(page), results);
+
+    const [, letters] = /--answer 0,(\w,\w)/.exec(results);
     await page.click("#claims summary");
     assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you predicted 0\.0 %/);
     const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
@@ -133,6 +135,10 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
     }
     assert.fail(`the keyboard does not reach ${prefix}`);
   };
+  // The first button is that of the student ID.
+  await tabTo("BUTTON submit");
+  await tabTo("BUTTON submit");
+  await skipIntroduction(page, () => page.keyboard.press("Enter"));
   await tabTo("INPUT range");
   await page.keyboard.press("Home");
   assert.equal(await page.getByRole("spinbutton").inputValue(), "0");
@@ -142,6 +148,8 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
     ["question-1", "A retry budget"],
     ["question-2", "After random delays"],
   ]) {
+    await tabTo("BUTTON submit");
+    await page.keyboard.press("Enter");
     await tabTo(`INPUT radio ${question}`);
     for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) {
       await page.keyboard.press("ArrowDown");
@@ -150,7 +158,7 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
   }
   await tabTo("BUTTON submit");
   await page.keyboard.press("Enter");
-  await page.locator("#outcome:not([hidden])").waitFor({ timeout: 120_000 });
+  await readResults(page);
   assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the results receive the focus");
   assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
   assert.equal(await page.locator("#handin").count(), 0, "there is no answer file without a student ID");
@@ -194,7 +202,7 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   await page.getByLabel(/One kind of call has become slow/).check();
   await after("cause", () => page.click("#cause button"));
   assert.match(await page.locator("#cause").innerText(), /You chose [abc]: correct/);
-  await page.getByLabel(/Add servers and enlarge/).check();
+  await page.getByLabel(/Enlarge the pool/).check();
   await after("fix", () => page.click("#fix button"));
   assert.match(
     await page.locator("#fix").innerText(),
@@ -214,25 +222,6 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
     () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
   );
   assert.equal(overflow, 0, "no horizontal overflow");
-  assert.deepEqual(errors, []);
-  await context.close();
-});
-
-testWithEngine("wasm", "the split-brain lesson shows an animation once it is answered", async (engine) => {
-  const { page, context, errors } = await open(engine, "#lesson=split-brain");
-  assert.match(await page.locator("main").innerText(), /standby\s+in\s+the\s+east\s+takes/);
-  assert.equal(await page.locator("#film").count(), 0);
-  await page.getByLabel(/\bTwo$/).check();
-  for (const [at, value] of ["0", "2"].entries()) await page.getByRole("spinbutton").nth(at).fill(value);
-  await page.getByLabel(/2 in the east and 1 in the third site/).check();
-  await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /4 of 4 correct/);
-  const caption = page.locator('#film .ring[data-system="dual-primary"] .caption');
-  await caption.waitFor({ timeout: 60_000 });
-  assert.equal(await caption.textContent(), "The primary sells seats. A standby keeps a copy.");
-  await page.locator("#film").getByRole("button", { name: "Play", exact: true }).click();
-  await caption.getByText("Finn wants seat 14B.").waitFor();
-  assert.deepEqual(await accessibilityViolations(page, "#film"), []);
   assert.deepEqual(errors, []);
   await context.close();
 });
@@ -271,20 +260,13 @@ test("a lesson about topology shows its diagrams before the questions", async ()
   const { page, context, errors } = await open("native", "#lesson=five-data-centres", {
     viewport: { width: 390, height: 844 },
   });
-  const diagrams = await page
-    .locator("section:has(+ form.predict) svg.network")
-    .evaluateAll((all) =>
-      all.map((svg) => [
-        svg.querySelectorAll(".site").length,
-        svg.querySelectorAll(".node").length,
-        ...[...svg.querySelectorAll(".link-label")].map((label) => label.textContent),
-      ]),
-    );
-  assert.deepEqual(diagrams, [
-    [2, 5, "15 ms"],
-    [3, 5, "15 ms", "45 ms"],
-    [5, 5, "15 ms", "45 ms", "75 ms", "115 ms"],
-  ]);
+  const diagrams = page.locator(".diagrams svg");
+  await diagrams.nth(2).waitFor();
+  const labels = await diagrams.evaluateAll((all) => all.map(({ ariaLabel }) => ariaLabel.match(/\d+ ms/g)));
+  assert.deepEqual(
+    labels.map((delays) => [...new Set(delays)]),
+    [["15 ms"], ["15 ms", "45 ms"], ["15 ms", "45 ms", "75 ms", "115 ms"]],
+  );
   assert.deepEqual(await accessibilityViolations(page, ".diagrams"), []);
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
   assert.deepEqual(errors, []);
@@ -293,6 +275,7 @@ test("a lesson about topology shows its diagrams before the questions", async ()
 
 test("radio buttons are aligned with their labels, and an approximate answer is reported as within tolerance", async () => {
   const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
+  await answerQuestions(page, ["4800"]);
   const offsets = await page.locator(".choice").evaluateAll((all) =>
     all.map(({ firstChild: radio, lastChild: label }) => {
       const text = document.createRange();
@@ -307,9 +290,8 @@ test("radio buttons are aligned with their labels, and an approximate answer is 
     offsets.every((offset) => Math.abs(offset) <= 2),
     `${offsets}`,
   );
-  await page.getByRole("spinbutton").fill("4800");
-  await page.getByRole("radio").first().check();
-  await reveal(page);
+  await answerQuestions(page, [/^a\)/]);
+  await readResults(page);
   assert.match(
     await page.locator("#outcome").innerText(),
     /you answered 4800 ms, which is within tolerance\. The answer is/,
@@ -323,7 +305,7 @@ test("a student ID selects individual runs, and an ID that is not a valid file n
   const before = await evidence();
   await page.fill("#student", "s1234");
   await page.getByRole("button", { name: "Use this ID" }).click();
-  await page.getByText("Your answer file will carry this ID").waitFor();
+  await page.getByText("Answering as").waitFor();
   assert.notEqual(await evidence(), before);
   await page.fill("#student", "../x");
   await page.keyboard.press("Enter");
@@ -333,14 +315,11 @@ test("a student ID selects individual runs, and an ID that is not a valid file n
 
 test("a lesson's runs can be stopped and restarted", async () => {
   const { page, context } = await open("wasm", "#lesson=retry-storm");
-  for (const item of await page.locator("form.predict fieldset").all()) {
-    if (await item.getByRole("radio").count()) await item.getByRole("radio").first().check();
-    else await item.getByRole("spinbutton").fill("50");
-  }
-  await page.click(SUBMIT_BUTTON);
+  await answerQuestions(page, GUESSES["retry-storm"]);
   await page.getByRole("button", { name: "Stop" }).click();
   await page.getByText("Stopped.").waitFor();
-  await reveal(page);
+  await page.click(NEXT_BUTTON);
+  await readResults(page);
   await context.close();
 });
 
@@ -368,12 +347,10 @@ test("lessons meet WCAG AA in both themes and at both widths, before and after a
     const options = { viewport: { width, height: 844 } };
     for (const lesson of ["retry-storm", "latency-not-bandwidth"]) {
       const { page, context } = await open("native", `#lesson=${lesson}&student=ada`, options);
+      await skipIntroduction(page);
       await check(page, `${lesson} before, ${width}`);
-      for (const item of await page.locator("form.predict fieldset").all()) {
-        if (await item.getByRole("radio").count()) await item.getByRole("radio").first().check();
-        else await item.getByRole("spinbutton").fill("50");
-      }
-      await reveal(page);
+      await answerQuestions(page, GUESSES[lesson]);
+      await readResults(page);
       await page.evaluate(() => {
         for (const item of document.querySelectorAll("details")) item.open = true;
       });

@@ -8,14 +8,15 @@ import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
 import { accessibilityViolations, launchBrowser, openFile, waitUntil } from "./browser.mjs";
 import { pagePath, readPageData } from "./pages.mjs";
+import { findLayoutProblems } from "./slide_layout.mjs";
 
 const PROJECTORS = [
   { width: 1280, height: 720 },
   { width: 1920, height: 1080 },
 ];
+const LESSONS = ["split-brain", "raft-intro", "raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
 
 const slides = await decodeSlides(readPageData("first-class"));
-const steps = slides.flatMap(stepsOf);
 
 let browser;
 before(async () => {
@@ -28,37 +29,9 @@ const open = (options) =>
 const fragmentOf = (page) => page.evaluate(() => location.hash);
 const announcementOf = (page) => page.evaluate(() => document.querySelector("[role=status]").textContent);
 
-/** Returns the layout problems of the current frame. Runs in the page. */
-function findLayoutProblems() {
-  const problems = [];
-  const { scrollWidth, scrollHeight } = document.documentElement;
-  if (scrollWidth > innerWidth || scrollHeight > innerHeight) problems.push("the page scrolls");
-
-  const earlier = [];
-  for (const element of document.querySelectorAll("text")) {
-    const text = element.textContent;
-    const size = Number.parseFloat(getComputedStyle(element).fontSize) * element.getScreenCTM().a;
-    if (size < 0.03 * innerHeight) problems.push(`too small: ${text}`);
-
-    const box = element.getBoundingClientRect();
-    const isOutside = box.left < 0 || box.top < 0 || box.right > innerWidth || box.bottom > innerHeight;
-    if (isOutside) problems.push(`cut off: ${text}`);
-
-    // The box of a line is larger than its letters.
-    const tolerance = size / 3;
-    for (const other of earlier) {
-      const width = Math.min(box.right, other.box.right) - Math.max(box.left, other.box.left);
-      const height = Math.min(box.bottom, other.box.bottom) - Math.max(box.top, other.box.top);
-      if (width > tolerance && height > tolerance) problems.push(`${text} overlaps ${other.text}`);
-    }
-    earlier.push({ text, box });
-  }
-  return problems;
-}
-
 /** Goes through all steps in a page of Playwright or Puppeteer. */
-async function checkEveryStep(page) {
-  for (const step of steps) {
+async function checkEveryStep(page, shownSlides) {
+  for (const step of shownSlides.flatMap(stepsOf)) {
     assert.equal(await announcementOf(page), describeStep(step));
     assert.deepEqual(await page.evaluate(findLayoutProblems), [], await fragmentOf(page));
     await page.keyboard.press("PageDown");
@@ -68,10 +41,22 @@ async function checkEveryStep(page) {
 test("Chromium: one key reaches every step, which is announced and fits on a projector", async () => {
   for (const viewport of PROJECTORS) {
     const { page, errors } = await open({ viewport });
-    await checkEveryStep(page);
+    await checkEveryStep(page, slides);
     assert.deepEqual(errors, []);
   }
 });
+
+for (const lesson of LESSONS) {
+  test(`every step of the lesson ${lesson} is announced and fits on a projector`, async () => {
+    const name = `lesson-${lesson}`;
+    const { page, errors } = await openFile(browser, pagePath(name), {
+      viewport: PROJECTORS[0],
+      reducedMotion: "reduce",
+    });
+    await checkEveryStep(page, await decodeSlides(readPageData(name)));
+    assert.deepEqual(errors, []);
+  });
+}
 
 test("Firefox: one key reaches every step, which is announced and fits on a projector", async (t) => {
   // Playwright supports only its own build of Firefox.
@@ -87,7 +72,7 @@ test("Firefox: one key reaches every step, which is announced and fits on a proj
     await page.setViewport(viewport);
     await page.goto(`file://${pagePath("first-class")}`);
     await waitUntil(page, () => document.documentElement.dataset.ready);
-    await checkEveryStep(page);
+    await checkEveryStep(page, slides);
   }
 });
 
@@ -116,7 +101,7 @@ test("keys work after a click on a button, and the step survives a reload", asyn
   }
 
   await page.reload();
-  await page.waitForSelector("html[data-ready=true]");
+  await page.waitForSelector("html[data-ready=true]", { state: "attached" });
   assert.match(await announcementOf(page), /^The answer to slide 4 /);
 });
 

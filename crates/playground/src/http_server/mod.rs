@@ -2,7 +2,7 @@
 //!
 //! The server listens on loopback and accepts only requests with a loopback `Host` header, which prevents DNS
 //! rebinding. Requiring JSON prevents cross-site form submissions.
-//! During a class game, the phones' server can also serve the playground, under the join code.
+//! During a class, the phones' server can also serve the playground, under the join code.
 //!
 //! The size of a run (see [`run_config`](crate::engine::run_config)) and the number of concurrent runs are limited. When all
 //! workers are busy, the server queues a few runs and rejects the rest. Requests that need no run bypass the queue. If
@@ -225,6 +225,10 @@ fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: 
     for (name, text) in html_page::SCRIPT_MODULES {
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/page/{name}"), get(module));
+    }
+    for &(name, text) in schism_slides::SCRIPT_MODULES {
+        let module = move || async move { text_response("text/javascript", text) };
+        router = router.route(&format!("{prefix}/slides/{name}"), get(module));
     }
 
     router

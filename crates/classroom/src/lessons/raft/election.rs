@@ -1,6 +1,6 @@
 //! The `raft-election` lesson: two candidates split the vote, unless one starts early enough (Raft paper, section 5.2).
 
-use super::node_states::{count_votes, leader_of};
+use super::election_results::{count_votes, leader_of};
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};

@@ -1,7 +1,7 @@
 //! The `raft-figure-8` lesson: an entry of an earlier term can be overwritten although a majority stores it (Raft paper,
 //! section 5.4.2).
 
-use super::node_states::{leader_of, states_at};
+use super::election_results::leader_of;
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
@@ -11,6 +11,7 @@ use schism::run::RunError;
 use schism::trace::HostId;
 use schism::trace::time::ScenarioTime;
 use schism_engines::systems::RAFT_PAPER_FIGURE_8;
+use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 
 const COUNTING: &str = "counting";
@@ -143,7 +144,7 @@ impl LessonModel for RaftFigure8 {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let n1 = &states_at(&run.trace, ScenarioTime::from_millis(CRASH_MS))[0];
+            let n1 = &RunState::at(&run.trace, ScenarioTime::from_millis(CRASH_MS)).nodes[0];
             vec![
                 Measurement::new(COMMIT_INDEX, n1.commit_index as f64),
                 Measurement::new(N5_ELECTED, indicator(leader_of(&run.trace, 5) == Some(HostId(5)))),

@@ -1,13 +1,14 @@
 //! The `raft-intro` lesson: three nodes elect a leader and commit a write, and then the leader crashes.
 
-use super::node_states::{leader_of, states_at};
+use super::election_results::leader_of;
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
-use crate::lessons::raft_script::{ELECTED_MS, ELECTION_MIN_MS, LOCAL_MS, RaftScript};
+use crate::lessons::raft_script::{LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use schism::trace::time::ScenarioTime;
+use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 
 const LEADER_DOWN: &str = "leader-down";
@@ -63,29 +64,14 @@ impl LessonModel for RaftIntro {
 
         script.question_ms = CRASH_MS + LOCAL_MS;
         script.end_ms = END_MS;
-
-        // The moment that each paragraph of the lesson's text describes. The first two describe the initial state.
-        let candidate_ms = ELECTION_MIN_MS + LOCAL_MS / 2;
-        let leader_ms = ELECTION_MIN_MS + ELECTED_MS;
-        let stored_ms = WRITE_MS + 3 * LOCAL_MS + LOCAL_MS / 2;
-        let committed_ms = stored_ms + 2 * LOCAL_MS;
-        script.paragraph_ms = vec![
-            0,
-            0,
-            candidate_ms,
-            leader_ms,
-            stored_ms,
-            committed_ms,
-            script.question_ms,
-        ];
         Some(script)
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let n2 = &states_at(&run.trace, ScenarioTime::from_millis(END_MS))[1];
+            let n2 = &RunState::at(&run.trace, ScenarioTime::from_millis(END_MS)).nodes[1];
             // The no-op and the write are both from term 1.
-            let has_write = n2.log.starts_with(&[1, 1]);
+            let has_write = n2.log_terms().starts_with(&[1, 1]);
             vec![
                 Measurement::new(IS_ELECTED, indicator(leader_of(&run.trace, 2).is_some())),
                 Measurement::new(HAS_WRITE, indicator(has_write)),

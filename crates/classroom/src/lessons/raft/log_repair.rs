@@ -1,13 +1,14 @@
 //! The `raft-log-repair` lesson: seven terms produce the logs of the Raft paper's figure 7, and the leader of term 8
 //! makes them match its own (sections 5.3 and 5.4.1).
 
-use super::node_states::{count_votes, states_at};
+use super::election_results::count_votes;
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{ELECTED_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
+use schism_slides::{NodeState, RunState};
 use serde::{Deserialize, Serialize};
 
 const VARIANT: &str = "term-8";
@@ -216,16 +217,16 @@ impl LessonModel for RaftLogRepair {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let script = self.script();
         run_script(self, setup, |run| {
-            let before = states_at(&run.trace, script.question_time());
-            let after = states_at(&run.trace, script.end());
+            let before = RunState::at(&run.trace, script.question_time()).nodes;
+            let after = RunState::at(&run.trace, script.end()).nodes;
 
-            let is_figure_7 = before.iter().map(|state| &state.log[..]).eq(FIGURE_7);
+            let is_figure_7 = before.iter().map(NodeState::log_terms).eq(FIGURE_7);
             let mut measured = vec![
                 Measurement::new(IS_FIGURE_7, indicator(is_figure_7)),
                 Measurement::new(VOTES, count_votes(&run.trace, 8, self.candidate)),
             ];
             for (claim, node) in DELETED {
-                let deleted = divergent_entries(&before[node - 1].log, &after[node - 1].log);
+                let deleted = divergent_entries(&before[node - 1].log_terms(), &after[node - 1].log_terms());
                 measured.push(Measurement::new(claim, deleted as f64));
             }
             measured

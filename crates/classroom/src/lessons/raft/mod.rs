@@ -5,14 +5,14 @@
 //! * `replication`: replication and commit.
 //! * `log_repair`: the logs of the Raft paper's figure 7.
 //! * `figure_8`: why entries of earlier terms are not committed by counting replicas.
-//! * `node_states`: the state of the nodes at a given time.
+//! * `election_results`: the winners and votes of elections.
 //! * `script_results`: the results and evidence of a script's run.
 
 mod election;
+mod election_results;
 mod figure_8;
 mod intro;
 mod log_repair;
-pub(super) mod node_states;
 mod replication;
 mod script_results;
 

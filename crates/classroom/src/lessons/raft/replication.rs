@@ -1,7 +1,6 @@
 //! The `raft-replication` lesson: a leader commits an entry once a majority stores it, and the followers learn of the
 //! commit later (Raft paper, section 5.3).
 
-use super::node_states::states_at;
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
@@ -10,6 +9,7 @@ use crate::lessons::replication_helpers::majority;
 use schism::run::RunError;
 use schism::trace::time::ScenarioTime;
 use schism::trace::{EventKind, Trace};
+use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ fn follower_commit_index(trace: &Trace) -> Option<u64> {
     let mut events = trace.events.iter();
     let commit = events.find(|event| matches!(event.kind, EventKind::Commit { upto } if upto.index == INDEX))?;
     let committed_at = commit.time.round_up(Duration::from_millis(1));
-    Some(states_at(trace, committed_at)[1].commit_index)
+    Some(RunState::at(trace, committed_at).nodes[1].commit_index)
 }
 
 impl LessonModel for RaftReplication {
@@ -100,9 +100,9 @@ impl LessonModel for RaftReplication {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let when_healed = states_at(&run.trace, ScenarioTime::from_millis(HEALED_MS));
-            let at_end = states_at(&run.trace, ScenarioTime::from_millis(END_MS));
-            let copies = at_end.iter().filter(|state| state.log.len() as u64 >= INDEX);
+            let when_healed = RunState::at(&run.trace, ScenarioTime::from_millis(HEALED_MS)).nodes;
+            let at_end = RunState::at(&run.trace, ScenarioTime::from_millis(END_MS)).nodes;
+            let copies = at_end.iter().filter(|state| state.log_terms().len() as u64 >= INDEX);
 
             vec![
                 Measurement::new(LEADER_COMMIT, when_healed[0].commit_index as f64),

@@ -1,13 +1,13 @@
 //! The results of a script's run, with the state of the nodes as evidence.
 
-use super::node_states::states_at;
 use crate::lessons::evidence_tables::EvidenceTable;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::Measurement;
 use crate::lessons::replication_helpers::request_spans;
 use schism::run::{CompletedRun, RunError};
+use schism::trace::Trace;
 use schism::trace::time::ScenarioTime;
-use schism::trace::{Role, Trace};
+use schism_slides::RunState;
 
 /// Runs the script of one variant of `model`. The evidence is the state at the moment of the questions.
 ///
@@ -30,7 +30,7 @@ pub(super) fn run_script(
 }
 
 fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
-    let states = states_at(trace, time);
+    let states = RunState::at(trace, time).nodes;
     let title = format!(
         "the nodes at {:.2} s, with the term of each log entry",
         time.as_secs_f64()
@@ -38,29 +38,24 @@ fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
 
     // One column per log index, headed "log 1", "2", "3" and so on.
-    let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
+    let length = states.iter().map(|state| state.log_terms().len()).max().unwrap_or(0);
     for index in 1..=length {
         let column = if index == 1 { "log 1".into() } else { index.to_string() };
         table.header.push(column);
     }
 
     for (node, state) in trace.node_ids().zip(states) {
-        let role = match state.role {
-            Some(Role::Leader) => "leader",
-            Some(Role::Candidate) => "candidate",
-            Some(Role::Follower) => "follower",
-            None => "crashed",
-        };
         let vote = state.voted_for.map_or("-".into(), |candidate| candidate.to_string());
 
         let cells = [
             node.to_string(),
-            role.into(),
+            state.role_name().into(),
             state.term.to_string(),
             vote,
             state.commit_index.to_string(),
         ];
-        let log = (0..length).map(|index| state.log.get(index).map_or(String::new(), u64::to_string));
+        let terms = state.log_terms();
+        let log = (0..length).map(|index| terms.get(index).map_or(String::new(), u64::to_string));
         table.push_row(cells.into_iter().chain(log));
     }
     table
