@@ -7,18 +7,19 @@ import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 /** @import { FrameOptions, Playhead, Slide, Step } from "#slides/types.d.ts" */
 /** @typedef {{ x: number, y: number, width: number, height: number }} Area */
 
-const WIDTH = 1280;
-const HEIGHT = 720;
+export const WIDTH = 1280;
+export const HEIGHT = 720;
 /** Just over 3 % of the height, which the back of a room can read. */
 const MIN_FONT_SIZE = 22;
 const LINE_HEIGHT = 1.18;
 
-const HEADING = { x: 28, y: 10, width: 1120, height: 82 };
-const PAGE_NUMBER = { x: 1252, y: 42 };
+const HEADING = { x: 20, y: 10, width: 1120, height: 82 };
+const PAGE_NUMBER = { x: 1260, y: 42 };
 const PANEL_TITLE_HEIGHT = 36;
-const PICTURES = { x: 20, y: 134, width: 1240, height: 440 };
-const CHOICES = { x: 28, y: 580, width: 1224, height: 58 };
-const NARRATION = { x: 28, y: 644, width: 1224, height: 70 };
+const PANEL_GAP = 44;
+const PICTURES = { x: 12, y: 134, width: 1256, height: 440 };
+const CHOICES = { x: 12, y: 582, width: 1256, height: 58 };
+const NARRATION = { x: 20, y: 644, width: 1240, height: 70 };
 
 const GAP = 16;
 /** The room in a choice for its letter, and again for its votes. */
@@ -48,7 +49,7 @@ export function drawFrame(step, { playhead = null, votes = null, hint = "" } = {
     shape("rect", { width: WIDTH, height: HEIGHT, fill: THEME.paper }),
     drawParagraph(slide.heading, HEADING, { size: 34, isBold: true }),
     drawPageNumber(slide),
-    drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }, { hidesAvailability: !showsResult }),
+    drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }),
     slide.question && drawChoices(slide.question.choices, answer, votes),
     showsResult && drawParagraph(slide.text, NARRATION, { size: 28 }),
     hasFreeRow && drawParagraph(hint, slide.question ? NARRATION : CHOICES, { size: MIN_FONT_SIZE, fill: THEME.faint }),
@@ -82,19 +83,18 @@ function drawPageNumber({ number, total }) {
 /**
  * @param {Slide} slide
  * @param {Playhead} playhead
- * @param {{ hidesAvailability: boolean }} options
  */
-function drawPanels({ panels }, { t, speed }, { hidesAvailability }) {
-  const width = PICTURES.width / panels.length;
+function drawPanels({ panels }, { t, speed }) {
+  const width = (PICTURES.width + PANEL_GAP) / panels.length - PANEL_GAP;
   const titleArea = { x: GAP / 2, y: -PANEL_TITLE_HEIGHT, width: width - GAP, height: PANEL_TITLE_HEIGHT };
 
   return panels.map(({ title, run }, index) =>
     shape(
       "g",
-      { transform: `translate(${PICTURES.x + index * width} ${PICTURES.y})` },
-      shape("rect", { ...titleArea, height: 2, fill: THEME.ink }),
-      drawParagraph(title, titleArea, { size: 26, isBold: true }),
-      drawRing(run, t, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE, speed, hidesAvailability }),
+      { transform: `translate(${PICTURES.x + index * (width + PANEL_GAP)} ${PICTURES.y})` },
+      shape("rect", { ...titleArea, x: 0, width, rx: 6, fill: THEME.ink }),
+      drawParagraph(title, titleArea, { size: 26, isBold: true, fill: THEME.paper }),
+      drawRing(run, t, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE, speed, hidesAvailability: true }),
     ),
   );
 }
@@ -157,7 +157,7 @@ const baselineOf = (y, fontSize) => y + 0.35 * fontSize;
  * @param {Area} area
  * @param {{ size: number, isBold?: boolean, fill?: string }} style
  */
-function drawParagraph(text, area, { size, isBold = false, fill = THEME.ink }) {
+export function drawParagraph(text, area, { size, isBold = false, fill = THEME.ink }) {
   if (!text) return null;
 
   const widthFactor = isBold ? BOLD_WIDTH_FACTOR : 1;

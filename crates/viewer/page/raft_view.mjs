@@ -21,7 +21,7 @@ const MOVE_REPORT_DELAY_MS = 150;
 const MAX_LISTED = 3;
 
 const OPENRAFT_NOTE =
-  "Unlike the paper, openraft has pre-vote: unless its timeout is forced, a node raises its term only if it can win. " +
+  "By default, this store uses pre-vote: unless its timeout is forced, a node raises its term only if it can win. " +
   "It has a lease: followers of a live leader deny votes, and a leader in a minority soon stops appending. " +
   "A node may vote twice in one term, so a term may have two leaders. Logs start at index 0.";
 const PAPER_NOTE =

@@ -23,6 +23,7 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
 
     assert_eq!(kinds("list --format json").pop().unwrap(), "list");
     assert_eq!(kinds("list --faults --format json").pop().unwrap(), "faults");
+    assert_eq!(kinds("present --html class.html --format json"), ["presentation"]);
     assert_eq!(kinds("run brief.toml --format json"), ["outcome"]);
     assert_eq!(
         kinds("compare brief.toml --format json"),

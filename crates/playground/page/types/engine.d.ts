@@ -1,7 +1,7 @@
 // The requests that the engine accepts, and its responses as far as the page reads them. See `src/engine/mod.rs`.
 
-import type { PresentationData } from "#slides/types.d.ts";
 import type { EvidenceChart, LessonRunsView } from "#report/types.d.ts";
+import type { PresentationData } from "#slides/types.d.ts";
 import type { Outcome, RequestSpanTable } from "#viewer/types/data.d.ts";
 
 export type EngineRequest =

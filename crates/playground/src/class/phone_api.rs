@@ -132,9 +132,9 @@ pub(super) fn close_during_questions(playground: Router, shared: &Arc<SharedClas
 }
 
 async fn refuse_during_questions(State(shared): State<Arc<SharedClass>>, request: Request, next: Next) -> Response {
-    const MESSAGE: &str = "The playground opens when the teacher shows the answer to the last question, or the game.";
+    const MESSAGE: &str = "The playground opens when the teacher shows the answer to the last question.";
 
-    let is_closed = shared.with(|class| class.activity == Activity::Slides && class.voting.has_questions_ahead());
+    let is_closed = shared.with(|class| class.voting.has_questions_ahead());
     if !is_closed {
         next.run(request).await
     } else if request.method() == Method::POST {

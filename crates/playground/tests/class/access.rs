@@ -35,6 +35,10 @@ fn phone_learns_only_the_current_question_before_its_result() {
     let ask_engine = || phone.post("/playground/ask", &json!({"request": "catalogue"})).status;
     assert_eq!(ask_engine(), 403);
     assert_eq!(phone.get("/playground/").status, 403);
+
+    server.teacher.post("/game/act", &json!({"do": "show"}));
+    assert_eq!(ask_engine(), 403);
+
     server.show(2, "result");
     assert_eq!(ask_engine(), 200);
 }
