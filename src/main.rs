@@ -1,8 +1,8 @@
 //! The command that `cargo run` starts: `run`, `compare`, `partitions`, `present`, `sweep`, `replay`, `shrink` and
 //! `list`, for the stores of this package.
 //!
-//! For any other subcommand or system, it builds the complete executable (`crates/cli`) and hands the command line over.
-//! The first comparison therefore does not wait for the rest of the workspace to compile.
+//! For any other subcommand or system, it builds `crates/playground` or the complete executable (`crates/cli`), and hands
+//! the command line over. The first comparison therefore does not wait for the rest of the workspace to compile.
 
 use schism_commands::hand_over::{self, OtherSystems};
 use schism_core::run::System;

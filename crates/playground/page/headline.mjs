@@ -18,7 +18,7 @@ const canAsk = (runs, t) =>
   runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
 
 /**
- * The headline above the ring diagrams. If the scenario is not a sale, the headline shows the outcome immediately.
+ * The headline above the ring diagrams. If the scenario is not a sale, the headline shows its title until the end.
  * `onGuess()` is called when the user makes a prediction.
  */
 export class Headline {
@@ -90,8 +90,9 @@ export class Headline {
       return;
     }
 
-    const showsOutcome = isFinished || !this.runs.every(({ scene }) => scene.featured);
-    this.setText(this.text, showsOutcome ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs, t));
+    const isSale = this.runs.every(({ scene }) => scene.featured);
+    if (isFinished) this.setText(this.text, summarizeRuns(this.title, this.runs));
+    else this.setText(this.text, isSale ? describeFaultsAt(this.runs, t) : this.title);
     this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
   }
 

@@ -4,13 +4,7 @@ import { inflate } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { createOverview } from "#viewer/overview.mjs";
 import { isMotionAllowed, Player } from "#viewer/playback.mjs";
-import {
-  adjacentStepTime,
-  playbackStartTime,
-  SLOW_MOTION_SPEED,
-  stepTimes,
-  stillFrameTime,
-} from "#viewer/playback_speed.mjs";
+import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes } from "#viewer/playback_speed.mjs";
 import { placeholderRun, withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
@@ -155,13 +149,12 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     ringPlayer.moments = isPlaceholder ? [] : findMoments(runs, ringPlayer.overview);
 
     time.max = String(Math.ceil(view.end));
-    const isAnimated = isMotionAllowed() || endTime < Infinity;
     view.set({
-      t: t ?? (isPlaceholder ? 0 : isAnimated ? playbackStartTime(highlights) : stillFrameTime(runs, highlights)),
+      t: t ?? (isPlaceholder ? 0 : playbackStartTime(highlights)),
       speed: selectedSpeed(),
       routine: isPressed(all),
     });
-    ringPlayer.headline.show(runs, title, { endTime, t: view.t, isAsking });
+    ringPlayer.headline.show(runs, title, { endTime: Math.min(endTime, view.end), t: view.t, isAsking });
     follow(view);
     ringPlayer.overview.fit();
     updateClock();

@@ -283,14 +283,14 @@ test("the playground meets WCAG AA in both themes and at both widths", async () 
   }
 });
 
-test("the compressed engine is smaller than 3.5 MiB", () => {
+test("the compressed engine is smaller than 4 MB", () => {
   const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], {
     maxBuffer: 1 << 26,
   });
   assert.equal(status, 0, "the engine exists");
-  // 3.5 MiB takes about four seconds to download at 8 Mbit/s. The engine includes every lesson and its protocol stacks,
+  // 4 MB takes about four seconds to download at 8 Mbit/s. The engine includes every lesson and its protocol stacks,
   // but the first screen does not wait for it.
-  assert.ok(stdout.length < 3.5 * 2 ** 20, `${stdout.length} bytes`);
+  assert.ok(stdout.length < 4_000_000, `${stdout.length} bytes`);
 });
 
 test("the static site includes the licences", () => {

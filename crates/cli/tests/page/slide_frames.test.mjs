@@ -20,8 +20,9 @@ const slides = await decodeSlides(readPageData("first-class"));
 const frameName = (slide) => `slide-${slide.number}.svg`;
 
 function formatSection(slide) {
-  const answer = slide.question ? `**${slide.question.choices[slide.question.answer]}.** ` : "";
-  const image = `![${slide.heading} ${answer}${slide.text}](../images/first-class/${frameName(slide)})`;
+  const { heading, question } = slide;
+  const opening = question ? `${heading} ${question.choices[question.answer]}` : heading;
+  const image = `![${opening}. ${slide.text}](../images/first-class/${frameName(slide)})`;
   return `## Slide ${slide.number}\n\n${image}\n\n${slide.notes}\n`;
 }
 

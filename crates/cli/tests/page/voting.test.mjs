@@ -123,3 +123,13 @@ test("phones follow the teacher to the game and back, and the teacher saves the 
   const [download] = await Promise.all([projector.waitForEvent("download"), press("v")]);
   assert.match(fs.readFileSync(await download.path(), "utf8"), /^name,.*\nAna,2,.*,3,true\nBen,2,.*,1,false\n$/);
 });
+
+test("going back to a skipped slide opens its question instead of showing its answer", async () => {
+  await projector.goto(`${server.address}class#slide=13`);
+  await ana.getByText("Exit ticket").waitFor();
+
+  await press("PageUp");
+
+  await ana.getByText("split 2 + 2.").waitFor();
+  await vote(ana, "D");
+});

@@ -94,7 +94,14 @@ export class VotingPlayer extends SlidePlayer {
     if (this.showsInvitation) await this.#toggleInvitation();
     else if (this.#isAt("distribution")) await this.#moveTo(this.position);
     else if (this.position === 0) await this.#toggleInvitation();
-    else await this.#moveTo(this.position - 1);
+    else await this.#moveTo(this.#previousPosition());
+  }
+
+  /** Going back passes over an answer that the class has not seen, because showing it would close its question. */
+  #previousPosition() {
+    const { slide, phase } = this.steps[this.position - 1];
+    const isNewAnswer = phase === "result" && slide.question && !this.view.tallies[slide.number].is_revealed;
+    return this.position - (isNewAnswer && this.view.students > 0 ? 2 : 1);
   }
 
   async #toggleInvitation() {

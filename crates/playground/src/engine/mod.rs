@@ -240,9 +240,9 @@ impl Engine {
         }
     }
 
-    /// Returns `true` if only the extension has the system `name`, and this engine lacks it.
+    /// Returns `true` if this engine has only the stores, and `name` is not one of them.
     pub(crate) fn lacks_system(self, name: &str) -> bool {
-        self.extension.is_none() && EXTENSION_SYSTEMS.contains(&name)
+        self.extension.is_none() && schism_kv::SYSTEMS.iter().all(|system| system.name() != name)
     }
 
     /// Returns `false` if `request` needs the extension, and this engine lacks it.

@@ -113,10 +113,13 @@ impl Voting {
         step.slide == slide && step.stage == Stage::Question && !self.revealed.contains(&slide)
     }
 
-    /// Returns whether the slides have been opened, and their last answer has not been shown.
+    /// Returns whether the slides have been opened, and the last or the current answer has not been shown.
     pub(crate) fn has_questions_ahead(&self) -> bool {
-        let last_slide = self.questions.keys().next_back();
-        last_slide.is_some_and(|slide| !self.revealed.contains(slide))
+        let is_unanswered = |slide| self.questions.contains_key(&slide) && !self.revealed.contains(&slide);
+
+        let last_slide = self.questions.keys().next_back().copied();
+        let current_slide = self.step.map(|step| step.slide);
+        last_slide.is_some_and(is_unanswered) || current_slide.is_some_and(is_unanswered)
     }
 
     pub(crate) fn has_choice(&self, vote: &Vote) -> bool {

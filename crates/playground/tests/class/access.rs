@@ -44,6 +44,19 @@ fn phone_learns_only_the_current_question_before_its_result() {
 }
 
 #[test]
+fn playground_closes_again_for_a_question_that_was_skipped() {
+    let directory = class_directory();
+    let server = Server::present(&directory);
+    let phone = server.join("Ana");
+
+    server.show(2, "result");
+    assert_eq!(phone.get("/playground/").status, 200);
+
+    server.show(1, "question");
+    assert_eq!(phone.get("/playground/").status, 403);
+}
+
+#[test]
 fn phones_port_has_no_route_of_the_teacher_and_requires_the_code() {
     let directory = class_directory();
     let server = Server::present(&directory);
