@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use toml::de::DeValue;
 use toml::{Spanned, Table, Value};
 
+const FIRST_CLASS_PATH: &str = "crates/slides/decks/first-class.toml";
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DeckFile {
@@ -57,7 +59,7 @@ impl Deck {
     /// Panics if the built-in file is invalid. A test presents it.
     pub fn first_class() -> Deck {
         let text = include_str!("../decks/first-class.toml");
-        Deck::parse("crates/slides/decks/first-class.toml", text).expect("the built-in slides are valid")
+        Deck::parse(FIRST_CLASS_PATH, text).expect("the built-in slides are valid")
     }
 
     /// Parses a file of slides. `file_name` is the name used in error messages.
@@ -70,6 +72,11 @@ impl Deck {
             format_help: "see docs/reference/slides.md for the format",
             ..TomlDocument::new(file_name, &text)
         };
+
+        if text.trim().is_empty() {
+            let help = format!("start from a copy of {FIRST_CLASS_PATH}");
+            return Err(document.error(0..0, "the file is empty", help));
+        }
 
         let root = document.parse()?;
         let root = Spanned::new(root.span(), DeValue::Table(root.into_inner()));

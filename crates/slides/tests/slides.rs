@@ -77,8 +77,13 @@ fn unknown_name_is_reported_with_its_line() {
     assert_rejected(r#""short""#, r#""long""#, 6, "unknown variant `long`");
     assert_rejected(r#"["sale"]"#, r#"["other"]"#, 8, "unknown run `other`");
     assert_rejected("copies(Ana)", "copies(Anna)", 8, "unknown customer `Anna`");
-    assert_rejected("copies(Ana)", "votes", 8, "unknown fact `votes`");
+    assert_rejected("copies(Ana)", "price", 8, "unknown fact `price`");
     assert_rejected("expect =", "expects =", 13, "did you mean `expect`?");
+}
+
+#[test]
+fn empty_file_is_reported_with_an_example() {
+    assert_rejected(ONE_SLIDE, "", 1, "first-class.toml");
 }
 
 #[test]

@@ -175,23 +175,20 @@ fn materialization_is_deterministic_and_fits_topology() {
             assert_eq!(run, scenario.generate(seed).unwrap());
             assert!(run.message_faults.is_none());
 
-            // In a ticket sale, each key is a seat, which one client at each of two sites requests.
             let workload = &scenario.workload;
-            let operations = if workload.sale {
-                2 * workload.keys
+            let operations = if workload.script.is_empty() {
+                workload.operations as usize
             } else {
-                workload.operations
+                workload.script.len()
             };
-            assert_eq!(run.script.len(), operations as usize);
+            assert_eq!(run.script.len(), operations);
 
             assert_faults_are_sorted_and_heal(&scenario.settings, run.faults);
         }
 
-        // Different seeds give different scripts.
-        assert_ne!(
-            scenario.generate(1).unwrap().script,
-            scenario.generate(2).unwrap().script
-        );
+        // Different seeds give different scripts, unless the scenario lists its operations.
+        let depends_on_seed = scenario.generate(1).unwrap().script != scenario.generate(2).unwrap().script;
+        assert_eq!(depends_on_seed, scenario.workload.script.is_empty());
     }
 }
 
