@@ -562,9 +562,10 @@ fn sweep_stops_when_stdout_is_closed() {
 fn out_of_memory_is_attributed_to_its_seed() {
     let dir = TestDir::new();
     dir.write("hungry.toml", &SMALL.replace("clients = 2", "clients = 9_000"));
+    // The limit includes the code of the executable, which takes about 60 MiB.
     let output = dir.run_expecting(
         exit::HARNESS,
-        "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 64 --format json --out log.jsonl",
+        "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 96 --format json --out log.jsonl",
     );
 
     for (seed, line) in (7..).zip(&output.lines()[..2]) {
@@ -575,7 +576,7 @@ fn out_of_memory_is_attributed_to_its_seed() {
             "{line}"
         );
         assert!(reason.contains("memory allocation of "), "{line}");
-        assert!(reason.ends_with("(--memory allows 64 MiB)"), "{line}");
+        assert!(reason.ends_with("(--memory allows 96 MiB)"), "{line}");
         assert_eq!(
             line["replay"],
             format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil")
