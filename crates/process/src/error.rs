@@ -29,10 +29,11 @@ pub enum ProcessError {
     /// The program uses a feature of the kernel that is not simulated.
     #[error("the simulator does not support {0}")]
     Unsupported(String),
-    /// A thread ran for this much CPU time without a system call that the simulator handles.
+    /// A thread ran for this much CPU time without a system call that the simulator handles, and without repeating its
+    /// state.
     #[error(
-        "a thread ran for {} s without waiting; threads switch only at system calls, so a thread that spins until \
-         another one acts cannot be simulated",
+        "a thread ran for {} s without waiting or repeating its state, so it cannot be preempted deterministically and \
+         this seed has no verdict; if it spins and counts its attempts, make it yield or sleep",
         .0.as_secs()
     )]
     Spinning(Duration),

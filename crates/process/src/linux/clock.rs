@@ -6,7 +6,7 @@
 //! As in a `struct timespec`, a *reading* is the span since the origin of a clock: the uptime for the monotonic clock,
 //! and the span since the Unix epoch for the wall clock.
 
-use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedPage, WALL_CLOCKS};
+use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedClock, SharedPage, WALL_CLOCKS};
 use schism_sim::clock::interpose;
 use schism_sim::host::Host;
 use schism_trace::rng;
@@ -30,8 +30,27 @@ const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
 const UPTIME_KEY: u64 = 0x626f_6f74;
 /// The resolution of the simulator's timers.
 const TICK: Duration = Duration::from_millis(1);
-/// The number of readings after which a frozen clock advances again, because a thread is waiting for it in a loop.
-const MAX_FROZEN_READINGS: u64 = 10_000;
+/// The number of readings after which a frozen clock advances again, because a thread is measuring or waiting.
+const MAX_FROZEN_READINGS: u64 = 16;
+/// The time that the first reading after a system call takes.
+const FIRST_READING_NS: u64 = 50;
+/// The time that each reading in a long series takes. It is that of a system call, as on a machine without a vDSO.
+const STEADY_READING_NS: u64 = 2000;
+
+/// Makes each of the first consecutive readings take a quarter longer than the last, up to about 150 µs.
+///
+/// Computation takes no time. If readings were equally far apart, a program that calibrates a delay by doubling a loop
+/// until it takes long enough, as .NET does, would never finish.
+fn set_reading_times(shared: &SharedClock) {
+    let [growing @ .., steady] = &shared.reading_ns;
+
+    let mut duration_ns = FIRST_READING_NS;
+    for reading in growing {
+        reading.store(duration_ns, Relaxed);
+        duration_ns += duration_ns / 4;
+    }
+    steady.store(STEADY_READING_NS, Relaxed);
+}
 
 /// Returns whether the clock with this ID follows the wall clock.
 pub(super) fn is_wall_clock(clock_id: i32) -> bool {
@@ -87,11 +106,14 @@ impl Clock {
         file.write_all(&CLOCK_CODE)?;
         file.set_len(2 * PAGE_BYTES as u64)?;
 
+        let page = SharedPage::map(&file, PAGE_BYTES as i64)?;
+        set_reading_times(page.clock());
+
         Ok(Clock {
             host: host.clone(),
             created_at: host.local_time(),
             initial_uptime: initial_uptime(host),
-            page: SharedPage::map(&file, PAGE_BYTES as i64)?,
+            page,
         })
     }
 
@@ -148,6 +170,7 @@ impl Clock {
     /// machine.
     pub(super) fn freeze(&self) {
         self.page.clock().frozen_readings.store(MAX_FROZEN_READINGS, Relaxed);
+        self.page.clock().reading_index.store(0, Relaxed);
     }
 
     /// Accounts for time that a thread has spent running.
@@ -155,6 +178,7 @@ impl Clock {
         let uptime = self.uptime() + duration;
         self.page.clock().now_ns.store(uptime.whole_nanos(), Relaxed);
         self.page.clock().frozen_readings.store(0, Relaxed);
+        self.page.clock().reading_index.store(0, Relaxed);
 
         while self.uptime() >= self.tick_start() + TICK {
             self.host.sleep(TICK).await;

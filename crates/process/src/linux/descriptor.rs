@@ -6,8 +6,10 @@
 use super::clock::Timer;
 use super::counter::Counter;
 use super::epoll::{Epoll, Pollable};
+use super::inotify::Inotify;
 use super::readiness::{READABLE, WRITABLE, poll_reader, poll_writer, to_errno};
 use super::signals::SignalFd;
+use super::socket_address::{self, Family};
 use super::socket_options::OptionKey;
 use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
@@ -15,7 +17,7 @@ use super::unix::{self, UnixSocket};
 use crate::output::Output;
 use crate::pipe::{PipeReader, PipeWriter, ReadMode};
 use nix::errno::Errno;
-use nix::libc::{AF_INET, O_NONBLOCK, SOCK_STREAM};
+use nix::libc::{O_NONBLOCK, SOCK_STREAM};
 use nix::poll::PollFlags;
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -48,12 +50,75 @@ pub(super) type Message = unix::Message<PassedFile>;
 /// An open file description, which duplicated descriptors share.
 pub(super) struct OpenFile {
     pub object: Object,
+    /// The inode number, which is unique among the simulated files of the host.
+    pub inode: u64,
+    /// The address family, if this is a TCP or UDP socket.
+    pub family: Cell<Family>,
     pub is_nonblocking: Cell<bool>,
     /// The socket options that the program has set.
     pub options: RefCell<BTreeMap<OptionKey, Vec<u8>>>,
 }
 
 impl OpenFile {
+    /// Opens `object` with the flags of open(2).
+    pub(super) fn new(object: Object, inode: u64, flags: i32) -> OpenFile {
+        OpenFile {
+            object,
+            inode,
+            family: Cell::default(),
+            is_nonblocking: Cell::new(flags & O_NONBLOCK != 0),
+            options: RefCell::default(),
+        }
+    }
+
+    /// Returns the target of the file's link in `/proc/PID/fd`.
+    pub(super) fn link_target(&self) -> String {
+        match self.object {
+            Object::Unix(_) | Object::Netlink(_) | Object::Tcp(_) | Object::Udp(_) => {
+                format!("socket:[{}]", self.inode)
+            }
+            Object::PipeReader(_) | Object::PipeWriter(_) | Object::Output(_) => format!("pipe:[{}]", self.inode),
+            Object::Epoll(_) => "anon_inode:[eventpoll]".into(),
+            Object::EventFd(_) => "anon_inode:[eventfd]".into(),
+            Object::Inotify(_) => "anon_inode:inotify".into(),
+            Object::SignalFd(_) => "anon_inode:[signalfd]".into(),
+            Object::TimerFd { .. } => "anon_inode:[timerfd]".into(),
+        }
+    }
+
+    /// Returns the address of a TCP or UDP socket, as the program sees it.
+    pub(super) fn local_address(&self) -> Result<SocketAddr, Errno> {
+        let address = match &self.object {
+            Object::Tcp(socket) => socket.local_address(),
+            Object::Udp(socket) => socket.borrow().local_address(),
+            _ => return Err(Errno::ENOTSOCK),
+        };
+
+        let family = self.family.get();
+        let is_connected = self.peer_address().is_ok();
+        Ok(if is_connected {
+            family.endpoint(address)
+        } else {
+            family.binding(address)
+        })
+    }
+
+    /// Returns the address to which a TCP or UDP socket is connected, as the program sees it.
+    pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
+        let address = match &self.object {
+            Object::Tcp(socket) => socket.peer_address()?,
+            Object::Udp(socket) => socket.borrow().peer_address()?,
+            _ => return Err(Errno::ENOTCONN),
+        };
+        Ok(self.family.get().endpoint(address))
+    }
+
+    /// Returns `true` if the program has set a socket option to a value other than 0.
+    pub(super) fn is_enabled(&self, key: OptionKey) -> bool {
+        self.option(key)
+            .is_some_and(|value| value.iter().any(|byte| *byte != 0))
+    }
+
     /// Returns the value to which the program has set a socket option.
     pub(super) fn option(&self, key: OptionKey) -> Option<Ref<'_, Vec<u8>>> {
         Ref::filter_map(self.options.borrow(), |options| options.get(&key)).ok()
@@ -71,6 +136,7 @@ pub(super) enum Object {
     Udp(RefCell<UdpSocket>),
     Epoll(Epoll),
     EventFd(Counter),
+    Inotify(Rc<Inotify>),
     /// Its placeholder is a real one, from which the signals are read.
     SignalFd(SignalFd),
     TimerFd {
@@ -80,31 +146,6 @@ pub(super) enum Object {
     },
     /// Standard output or error.
     Output(Rc<Output>),
-}
-
-impl Descriptor {
-    /// Opens a simulated file with the flags of open(2).
-    pub(super) fn new(object: Object, flags: i32) -> Descriptor {
-        Descriptor::Simulated(Rc::new(OpenFile {
-            object,
-            is_nonblocking: Cell::new(flags & O_NONBLOCK != 0),
-            options: RefCell::default(),
-        }))
-    }
-}
-
-/// Returns an address as a `struct sockaddr_in`.
-pub(super) fn encode_address(address: SocketAddr) -> Vec<u8> {
-    let SocketAddr::V4(address) = address else {
-        unreachable!("the simulated network has only IPv4 addresses")
-    };
-    [
-        &(AF_INET as u16).to_ne_bytes()[..],
-        &address.port().to_be_bytes(),
-        &address.ip().octets(),
-        &[0; 8],
-    ]
-    .concat()
 }
 
 impl Object {
@@ -117,11 +158,12 @@ impl Object {
             Object::Udp(socket) => {
                 let (bytes, sender) = socket.borrow_mut().receive(mode)?;
                 return Ok(Message {
-                    sender: encode_address(sender),
+                    sender: socket_address::encode(sender),
                     ..bytes.into()
                 });
             }
             Object::EventFd(counter) => counter.read(max_bytes),
+            Object::Inotify(inotify) => inotify.read(max_bytes),
             Object::TimerFd { expiries, .. } => expiries.read(max_bytes),
             Object::PipeWriter(_) => Err(Errno::EBADF),
             Object::Epoll(_) | Object::SignalFd(_) | Object::Output(_) => Err(Errno::EINVAL),
@@ -144,7 +186,7 @@ impl Object {
                 output.write(bytes);
                 Ok(bytes.len())
             }
-            Object::PipeReader(_) => Err(Errno::EBADF),
+            Object::PipeReader(_) | Object::Inotify(_) => Err(Errno::EBADF),
             Object::Epoll(_) | Object::Netlink(_) | Object::SignalFd(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
         }
     }
@@ -154,6 +196,7 @@ impl Object {
         match self {
             Object::Tcp(socket) => socket.with_stream(|stream| stream.unread_bytes()).unwrap_or(0),
             Object::PipeWriter(PipeWriter(pipe)) => pipe.unread_bytes(),
+            Object::Inotify(inotify) => inotify.unread_bytes(),
             Object::EventFd(_) | Object::TimerFd { .. } => 0,
             _ => self
                 .read(usize::MAX, ReadMode::Peek)
@@ -185,6 +228,7 @@ impl Pollable for OpenFile {
             Object::Udp(socket) => socket.borrow_mut().poll(waker),
             Object::Epoll(epoll) => epoll.poll(waker),
             Object::EventFd(counter) => counter.poll(waker),
+            Object::Inotify(inotify) => inotify.poll(waker),
             Object::SignalFd(signals) => signals.poll(waker),
             Object::TimerFd { expiries, .. } => expiries.poll(waker) & READABLE,
             Object::Output(_) => WRITABLE,

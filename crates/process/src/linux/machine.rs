@@ -8,9 +8,10 @@ use super::file_times::FileTimes;
 use super::futex::Futexes;
 use super::hardware::REAL_MACHINE;
 use super::image;
+use super::inotify::Inotify;
 use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT, diagnose};
-use super::signals::SignalState;
+use super::signals::{SignalState, StopEvent};
 use super::tracee::Tracee;
 use crate::child::ChildEnds;
 use crate::command::ResolvedCommand;
@@ -91,8 +92,11 @@ pub(super) struct Machine {
     pub signals: Rc<SignalState>,
     /// The Unix sockets that have a name, by their `sockaddr_un`.
     pub unix_sockets: RefCell<BTreeMap<Vec<u8>, Weak<OpenFile>>>,
-    /// The number of processes that have ended.
-    pub exit_count: Cell<u64>,
+    pub inotify_instances: RefCell<Vec<Weak<Inotify>>>,
+    /// The inode number of the last simulated file that was opened.
+    last_inode: Cell<u64>,
+    /// The number of times that a process has ended, stopped or continued.
+    pub state_changes: Cell<u64>,
     /// The processes, oldest first.
     pub processes: RefCell<Vec<Rc<Process>>>,
     scheduling: TimedRandom,
@@ -125,7 +129,9 @@ impl Machine {
             has_simulated_disk: sim_state.is_node(host.id()) && sim_state.expects_disk_faults(),
             signals: Rc::default(),
             unix_sockets: RefCell::default(),
-            exit_count: Cell::new(0),
+            inotify_instances: RefCell::default(),
+            last_inode: Cell::new(0),
+            state_changes: Cell::new(0),
             processes: RefCell::default(),
             scheduling: TimedRandom::new(host, SCHEDULING_STREAM),
             entropy: TimedRandom::new(host, ENTROPY_STREAM),
@@ -142,6 +148,30 @@ impl Machine {
     /// Fills `bytes` with random numbers for a program.
     pub(super) fn fill_random(&self, bytes: &mut [u8]) {
         rng::stream(self.entropy.next(&self.host), "entropy").fill_bytes(bytes);
+    }
+
+    /// Opens a simulated file with the flags of open(2).
+    pub(super) fn open(&self, object: Object, flags: i32) -> Rc<OpenFile> {
+        self.last_inode.update(|inode| inode + 1);
+        Rc::new(OpenFile::new(object, self.last_inode.get(), flags))
+    }
+
+    /// Wakes the threads that wait for changes which have been made to files.
+    pub(super) fn check_watched_files(&self) {
+        let mut instances = self.inotify_instances.borrow_mut();
+        instances.retain(|instance| instance.strong_count() > 0);
+        for instance in instances.iter().filter_map(Weak::upgrade) {
+            instance.check_for_events();
+        }
+    }
+
+    /// Returns the process that has this ID in the sandbox.
+    pub(super) fn process(&self, id: u32) -> Option<Rc<Process>> {
+        let processes = self.processes.borrow();
+        processes
+            .iter()
+            .find(|process| process.sandbox_id() == Some(id))
+            .cloned()
     }
 
     /// Creates the process of a command. It is stopped before its first instruction.
@@ -169,13 +199,11 @@ impl Machine {
             None => Object::Output(ends.output.clone()),
         };
         let no_flags = 0;
+        let open = |object| Descriptor::Simulated(self.open(object, no_flags));
         let descriptors = BTreeMap::from([
-            (STDIN_FILENO, Descriptor::new(Object::PipeReader(ends.stdin), no_flags)),
-            (STDOUT_FILENO, Descriptor::new(stdout, no_flags)),
-            (
-                STDERR_FILENO,
-                Descriptor::new(Object::Output(ends.output.clone()), no_flags),
-            ),
+            (STDIN_FILENO, open(Object::PipeReader(ends.stdin))),
+            (STDOUT_FILENO, open(stdout)),
+            (STDERR_FILENO, open(Object::Output(ends.output.clone()))),
         ]);
 
         let leader = self.sandbox.exec(command)?;
@@ -278,7 +306,8 @@ impl Machine {
         process.release_resources();
         process.report_exit(wait_status.map(ExitStatus::from_raw));
 
-        self.exit_count.set(self.exit_count.get() + 1);
+        self.state_changes.update(|count| count + 1);
+        self.check_watched_files();
         self.futexes.wake_shared();
         self.signals.events.notify();
         self.end_killed_processes();
@@ -294,10 +323,35 @@ impl Machine {
                 for process in self.processes.borrow().iter() {
                     let threads = process.threads.borrow();
                     let is_stopped = threads.iter().any(|(thread, _)| thread.has_pending(SIGSTOP));
-                    process.is_stopped.set(is_stopped);
+                    if is_stopped != process.is_stopped.get() {
+                        process.is_stopped.set(is_stopped);
+                        self.notify_parent(process);
+                    }
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Tells the parent of `child` that it has stopped or continued.
+    fn notify_parent(&self, child: &Process) {
+        let event = if child.is_stopped.get() {
+            StopEvent::Stopped
+        } else {
+            StopEvent::Continued
+        };
+        child.unreported_event.set(Some(event));
+        self.state_changes.update(|count| count + 1);
+
+        let parent_id = child.leader.status().ok().and_then(|status| status.parent());
+        let processes = self.processes.borrow();
+        if let Some(parent) = processes.iter().find(|process| Some(process.leader.0) == parent_id)
+            && !parent.ignores_child_stops.get()
+        {
+            parent
+                .child_signal
+                .set(child.sandbox_id().map(|id| event.signal_info(id)));
+            parent.leader.kill(Signal::SIGCHLD);
         }
     }
 

@@ -3,16 +3,18 @@
 //!
 //! * `thread`: the task of a thread. `syscalls` holds its system calls.
 //! * `machine`: the state that the processes of a host share. `process` is the state of one.
-//! * `descriptor`: open files. `epoll`, `tcp`, `udp`, `unix`, `signals` and `counter` are their kinds. `incoming`
-//!   queues connections and datagrams. `socket_options` and `readiness` translate their options and events.
+//! * `descriptor`: open files. `epoll`, `tcp`, `udp`, `unix`, `signals`, `inotify` and `counter` are their kinds.
+//!   `incoming` queues connections and datagrams. `socket_address`, `socket_options` and `readiness` translate their
+//!   addresses, options and events.
 //! * `image`: redirects the clocks and entropy that a new program can read without a system call. `cpuid_patch`
 //!   helps on processors that cannot trap `cpuid`.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
 //!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
+//! * `spin`: finds the cycle of a thread that spins. `instruction` tells which memory it accesses.
 //! * `injector`: makes a stopped process perform system calls.
-//! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
+//! * `tracee`: a safe interface to `ptrace`. `thread_status` reads `/proc`. `watchdog` interrupts threads that do not stop.
 //! * `raw`: all unsafe code.
 
 mod assertion_file;
@@ -27,7 +29,9 @@ mod hardware;
 mod image;
 mod incoming;
 mod injector;
+mod inotify;
 mod input_files;
+mod instruction;
 mod interfaces;
 mod machine;
 mod proc_files;
@@ -38,11 +42,14 @@ mod readiness;
 mod sandbox;
 mod seccomp;
 mod signals;
+mod socket_address;
 mod socket_options;
 mod socket_table;
+mod spin;
 mod syscalls;
 mod tcp;
 mod thread;
+mod thread_status;
 mod tracee;
 mod udp;
 mod unix;

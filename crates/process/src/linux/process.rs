@@ -3,7 +3,8 @@
 use super::clock::Timer;
 use super::descriptor::{Descriptor, OpenFile};
 use super::hardware::{RESOURCE_LIMITS, ResourceLimits};
-use super::signals::SignalTimer;
+use super::raw::SignalInfo;
+use super::signals::{SignalTimer, StopEvent};
 use super::tracee::Tracee;
 use crate::exit_description::file_name;
 use crate::output::Output;
@@ -63,6 +64,12 @@ pub(super) struct Process {
     pub credentials: Cell<Option<Credentials>>,
     /// Whether `SIGSTOP` has stopped the process.
     pub is_stopped: Cell<bool>,
+    /// The last change of `is_stopped`, until the parent has waited for it.
+    pub unreported_event: Cell<Option<StopEvent>>,
+    /// The description of the `SIGCHLD` that the simulator has sent to this process for such an event.
+    pub child_signal: Cell<Option<SignalInfo>>,
+    /// Whether the action for `SIGCHLD` has `SA_NOCLDSTOP`.
+    pub ignores_child_stops: Cell<bool>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
     pub is_independent: Cell<bool>,
     /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
@@ -88,6 +95,9 @@ impl Process {
             aio_contexts: RefCell::default(),
             credentials: Cell::default(),
             is_stopped: Cell::new(false),
+            unreported_event: Cell::default(),
+            child_signal: Cell::default(),
+            ignores_child_stops: Cell::new(false),
             is_independent: Cell::new(false),
             status: None,
             output,
@@ -101,6 +111,7 @@ impl Process {
         Process {
             program: self.program.clone(),
             fault_action: self.fault_action.clone(),
+            ignores_child_stops: self.ignores_child_stops.clone(),
             limits: self.limits.clone(),
             credentials: self.credentials.clone(),
             ..new
@@ -123,6 +134,7 @@ impl Process {
             .borrow_mut()
             .retain(|fd, _| self.leader.has_descriptor(*fd));
         self.fault_action.take();
+        self.ignores_child_stops.set(false);
         self.timers.take();
         self.aio_contexts.take();
         self.is_independent.set(true);

@@ -16,6 +16,7 @@ use std::process::Command;
 use std::ptr::NonNull;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 /// The size of a memory page, in bytes.
 pub(super) const PAGE_BYTES: usize = 4096;
@@ -40,7 +41,14 @@ pub(super) struct SharedClock {
     pub wall_offset_ns: AtomicU64,
     /// The number of further readings that take no time.
     pub frozen_readings: AtomicU64,
+    /// The index of the next reading in `reading_ns`. It stops at the last.
+    pub reading_index: AtomicU64,
+    /// The times that consecutive readings take.
+    pub reading_ns: [AtomicU64; GROWING_READINGS + 1],
 }
+
+/// The number of consecutive readings of a clock that each take longer than the one before.
+pub(super) const GROWING_READINGS: usize = 37;
 
 // This code is only data here. Each traced process maps a copy, followed by a page that starts with a `SharedClock`.
 std::arch::global_asm!(
@@ -72,12 +80,14 @@ std::arch::global_asm!(
     // Returns the monotonic time in rax. A reading usually takes time, so that a loop which waits for the clock ends.
     "6: mov rax, [rip + 2b + {page}]; cmp qword ptr [rip + 2b + {page} + 24], 0; je 4f",
     "dec qword ptr [rip + 2b + {page} + 24]; ret",
-    "4: add rax, 50; cmp rax, [rip + 2b + {page} + 8]; jbe 3f",
+    "4: lea rdx, [rip + 2b + {page}]; mov rcx, [rdx + 32]; add rax, [rdx + 40 + 8 * rcx]; cmp rax, [rdx + 8]; jbe 3f",
     "mov eax, {sched_yield}; syscall; jmp 6b",
-    "3: mov [rip + 2b + {page}], rax; ret",
+    "3: mov [rdx], rax; cmp rcx, {growing_readings}; jae 3f; inc qword ptr [rdx + 32]",
+    "3: ret",
     ".org 2b + 352",
     ".popsection",
     page = const PAGE_BYTES,
+    growing_readings = const GROWING_READINGS,
     wall_clocks = const WALL_CLOCKS,
     getcpu = const libc::SYS_getcpu,
     sched_yield = const libc::SYS_sched_yield,
@@ -141,6 +151,8 @@ pub(super) enum RunUntil {
     Event,
     /// Also the next beginning or end of a system call.
     SyscallBoundary,
+    /// Also the end of the next instruction.
+    NextInstruction,
 }
 
 /// Resumes a stopped tracee. A `signal` other than 0 is delivered. nix cannot do this for real-time signals.
@@ -148,10 +160,75 @@ pub(super) fn resume(tracee: Pid, until: RunUntil, signal: i32) -> Result<(), Er
     let request = match until {
         RunUntil::Event => libc::PTRACE_CONT,
         RunUntil::SyscallBoundary => libc::PTRACE_SYSCALL,
+        RunUntil::NextInstruction => libc::PTRACE_SINGLESTEP,
     } as c_uint;
-    // SAFETY: These two requests access no memory of this process.
+    // SAFETY: These requests access no memory of this process.
     Errno::result(unsafe { libc::syscall(libc::SYS_ptrace, request, tracee.as_raw(), 0usize, signal as usize) })
         .map(drop)
+}
+
+/// Returns the signals that a stopped tracee blocks.
+pub(super) fn signal_mask(tracee: Pid) -> Result<u64, Errno> {
+    let mut mask = 0u64;
+    // SAFETY: The kernel writes the given number of bytes to `mask`.
+    let result = unsafe {
+        libc::ptrace(
+            libc::PTRACE_GETSIGMASK,
+            tracee.as_raw(),
+            size_of::<u64>(),
+            &raw mut mask,
+        )
+    };
+    Errno::result(result).map(|_| mask)
+}
+
+pub(super) fn set_signal_mask(tracee: Pid, mask: u64) -> Result<(), Errno> {
+    // SAFETY: The kernel reads the given number of bytes from `mask`.
+    let result = unsafe {
+        libc::ptrace(
+            libc::PTRACE_SETSIGMASK,
+            tracee.as_raw(),
+            size_of::<u64>(),
+            &raw const mask,
+        )
+    };
+    Errno::result(result).map(drop)
+}
+
+/// A `siginfo_t`.
+pub(super) type SignalInfo = [i32; 32];
+
+/// Replaces the description of the signal that is about to be delivered to a tracee.
+pub(super) fn set_signal_info(tracee: Pid, info: &SignalInfo) -> Result<(), Errno> {
+    // SAFETY: The kernel reads the 128 bytes of `info`.
+    let result = unsafe { libc::ptrace(libc::PTRACE_SETSIGINFO, tracee.as_raw(), 0usize, info.as_ptr()) };
+    Errno::result(result).map(drop)
+}
+
+/// Returns the registers of a stopped tracee that `xsave` stores, in the format of that instruction.
+pub(super) fn xsave_area(tracee: Pid) -> Result<Vec<u8>, Errno> {
+    const NT_X86_XSTATE: usize = 0x202;
+    const MAX_BYTES: usize = 16 << 10;
+
+    let mut area = vec![0u8; MAX_BYTES];
+    let mut buffer = libc::iovec {
+        iov_base: area.as_mut_ptr().cast(),
+        iov_len: area.len(),
+    };
+    // SAFETY: The kernel writes at most `iov_len` bytes to `area`, and stores their number in `buffer`.
+    Errno::result(unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tracee.as_raw(), NT_X86_XSTATE, &raw mut buffer) })?;
+    Ok(area[..buffer.iov_len].to_vec())
+}
+
+/// Returns the CPU time that a process has spent outside the kernel. Unlike the estimate in `/proc`, it never advances
+/// during a system call.
+pub(super) fn user_time(process: Pid) -> Result<Duration, Errno> {
+    // The encoding of clock_getcpuclockid(3), with `CPUCLOCK_VIRT` as the kind of clock.
+    let clock_id = (!process.as_raw() << 3) | 1;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: The kernel writes only to `time`.
+    Errno::result(unsafe { libc::syscall(libc::SYS_clock_gettime, clock_id, &raw mut time) })?;
+    Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
 /// Sends a signal to one thread of another process, if it exists. See tkill(2).
@@ -161,7 +238,7 @@ pub(super) fn signal_thread(thread: Pid, signal: i32) {
 }
 
 /// Sends a signal with this `siginfo_t` to another process, or to one of its threads. See rt_sigqueueinfo(2).
-pub(super) fn queue_signal(process: Pid, thread: Option<Pid>, info: &[i32; 32]) {
+pub(super) fn queue_signal(process: Pid, thread: Option<Pid>, info: &SignalInfo) {
     let process = process.as_raw();
     let signal = info[0];
     let info = info.as_ptr();

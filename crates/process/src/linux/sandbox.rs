@@ -8,7 +8,8 @@
 use super::hardware::{CPU_COUNT, enforced_limit};
 use super::injector::Arg::{Bytes, Int, Str, Strings};
 use super::injector::{Arg, Injector};
-use super::tracee::{MAX_SIGNAL, SIGNAL_SET_BYTES, Tracee, signal_bit};
+use super::thread_status::signal_bit;
+use super::tracee::{MAX_SIGNAL, SIGNAL_SET_BYTES, Tracee};
 use super::{raw, seccomp};
 use crate::command::{ResolvedCommand, TEMP_DIR};
 use crate::error::cannot;

@@ -3,7 +3,7 @@
 use super::cpuid_patch;
 use nix::libc::{
     BPF_ABS, BPF_JEQ, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, BPF_W, ENOSYS, F_GETFD, F_GETLK, F_SETFD, F_SETLK, PROT_EXEC,
-    SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE, SIGSEGV,
+    SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE, SIGCHLD, SIGSEGV,
 };
 use syscalls::Sysno::{self, *};
 
@@ -21,7 +21,7 @@ const UNTRACED: &[Sysno] = &[
     sched_get_priority_min, sched_get_priority_max,
     // Files.
     lseek, pread64, preadv, fadvise64, readahead, sync_file_range, truncate, getdents, statfs, fstatfs,
-    access, faccessat, faccessat2, getcwd, chdir, fchdir, readlink, memfd_create,
+    access, faccessat, faccessat2, getcwd, chdir, fchdir, memfd_create,
     mkdir, mkdirat, rmdir, unlink, unlinkat, link, linkat, symlink, symlinkat,
     chmod, fchmod, fchmodat,
     getxattr, lgetxattr, fgetxattr, listxattr, llistxattr, flistxattr, setxattr, lsetxattr, fsetxattr,
@@ -72,8 +72,12 @@ pub(super) fn filter() -> Vec<Instruction> {
     // Refuse calls of other architectures, and load the number of the call.
     let mut program = vec![LOAD_ARCH, skip_if_equal(ARCH_X86_64), REFUSE, LOAD_NUMBER];
 
-    let trace_if_sigsegv = [load_argument(0), skip_if_equal(SIGSEGV as u32), ALLOW, TRACE];
-    program.extend(if_equal(rt_sigaction as u32, &trace_if_sigsegv));
+    let mut trace_some_signals = vec![load_argument(0)];
+    for signal in [SIGSEGV, SIGCHLD] {
+        trace_some_signals.extend(if_equal(signal as u32, &[TRACE]));
+    }
+    trace_some_signals.push(ALLOW);
+    program.extend(if_equal(rt_sigaction as u32, &trace_some_signals));
 
     if *cpuid_patch::IS_NEEDED {
         let trace_if_executable = [load_argument(2), skip_if_set(PROT_EXEC as u32), ALLOW, TRACE];

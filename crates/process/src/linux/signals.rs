@@ -1,11 +1,11 @@
 //! The simulator's part in signals: waiting for them, and timers that send them. The kernel queues and delivers them.
 
 use super::clock::Timer;
-use super::raw;
+use super::raw::{self, SignalInfo};
 use super::readiness::READABLE;
-use super::tracee::{Tracee, signal_bit};
+use super::tracee::Tracee;
 use crate::wait_queue::WaitQueue;
-use nix::libc::SI_TIMER;
+use nix::libc::{self, SI_TIMER};
 use nix::poll::PollFlags;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,6 +18,45 @@ pub(super) struct SignalState {
     pub events: WaitQueue,
     /// The thread that is polling files.
     pub polling_thread: Cell<Option<Tracee>>,
+}
+
+/// The effect of `SIGSTOP` or `SIGCONT` on a process, as its parent sees it.
+#[derive(Clone, Copy)]
+pub(super) enum StopEvent {
+    Stopped,
+    Continued,
+}
+
+impl StopEvent {
+    /// Returns the option of wait(2) that asks for this event.
+    pub(super) fn wait_option(self) -> i32 {
+        match self {
+            StopEvent::Stopped => libc::WSTOPPED,
+            StopEvent::Continued => libc::WCONTINUED,
+        }
+    }
+
+    pub(super) fn wait_status(self) -> i32 {
+        match self {
+            StopEvent::Stopped => libc::W_STOPCODE(libc::SIGSTOP),
+            StopEvent::Continued => 0xffff,
+        }
+    }
+
+    /// Describes the event for the child that has this ID in the sandbox.
+    pub(super) fn signal_info(self, child: u32) -> SignalInfo {
+        let (code, cause) = match self {
+            StopEvent::Stopped => (libc::CLD_STOPPED, libc::SIGSTOP),
+            StopEvent::Continued => (libc::CLD_CONTINUED, libc::SIGCONT),
+        };
+
+        let mut info = [0; 32];
+        info[0] = libc::SIGCHLD;
+        info[2] = code;
+        info[4] = child as i32;
+        info[6] = cause;
+        info
+    }
 }
 
 /// A file that is readable while the polling thread has one of some signals pending. See signalfd(2).
@@ -64,7 +103,7 @@ impl SignalTimer {
         let Ok(signals) = self.thread.unwrap_or(self.process).signals() else {
             return;
         };
-        if signals.pending & signal_bit(self.signal) != 0 {
+        if signals.is_pending(self.signal) {
             self.overruns.update(|overruns| overruns + count);
             return;
         }
@@ -76,7 +115,7 @@ impl SignalTimer {
     }
 
     /// Returns the `siginfo_t` of an expiry.
-    fn signal_info(&self, overruns: i32) -> [i32; 32] {
+    fn signal_info(&self, overruns: i32) -> SignalInfo {
         let mut info = [0; 32];
         info[0] = self.signal;
         info[2] = SI_TIMER;

@@ -15,14 +15,20 @@ const MIN_BUFFER_BYTES: i32 = 2304;
 const MAX_KEEP_ALIVE_S: i32 = 32_767;
 const MAX_KEEP_ALIVE_PROBES: i32 = 127;
 
-/// The options that are only stored. The simulator reads the two timeouts and `IP_PKTINFO`. The others select how packets
-/// are marked, routed or paced, or when a connection is accepted, which no program can observe on the simulated network.
+/// The name of multicast in the list of refused calls.
+pub(super) const MULTICAST: &str = "UDP multicast and broadcast (list the peers' addresses instead)";
+
+/// The options that are only stored. The simulator reads the two timeouts, `IPV6_V6ONLY` and the requests for packet
+/// information. The others select how packets are marked, routed or paced, or when a connection is accepted, which no
+/// program can observe on the simulated network.
 #[rustfmt::skip]
 const STORED: &[OptionKey] = &[
     (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_BROADCAST),
     (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE),
     (SOL_IP, IP_PKTINFO), (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL),
     (SOL_IP, IP_BIND_ADDRESS_NO_PORT),
+    (SOL_IPV6, IPV6_V6ONLY), (SOL_IPV6, IPV6_RECVPKTINFO), (SOL_IPV6, IPV6_TCLASS), (SOL_IPV6, IPV6_UNICAST_HOPS),
+    (SOL_IPV6, IPV6_MTU_DISCOVER),
     (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT), (SOL_TCP, TCP_QUICKACK),
 ];
 
@@ -62,10 +68,21 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
         (SOL_TCP, TCP_KEEPCNT) => options.keep_alive_probes = positive(MAX_KEEP_ALIVE_PROBES)?,
         (SOL_TCP, TCP_USER_TIMEOUT) if value == 0 => options.user_timeout = None,
         (SOL_TCP, TCP_USER_TIMEOUT) => options.user_timeout = Some(Duration::from_millis(positive(i32::MAX)?.into())),
+        // The value of this option starts with an interface, which may be 0.
+        (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP) => return Ok(false),
         // Accept the options that only need to be stored, and turning off any other feature, which changes nothing.
         _ => return Ok(STORED.contains(&key) || value == 0),
     }
     Ok(true)
+}
+
+/// Returns the name of an option that is not implemented, for the list of refused calls.
+pub(super) fn feature_name(key: OptionKey) -> String {
+    match key {
+        (SOL_IP, IP_MULTICAST_IF..=MCAST_MSFILTER)
+        | (SOL_IPV6, IPV6_MULTICAST_IF..=IPV6_DROP_MEMBERSHIP | MCAST_JOIN_GROUP..=MCAST_MSFILTER) => MULTICAST.into(),
+        (level, name) => format!("setsockopt of option {name} at level {level}"),
+    }
 }
 
 /// Returns an option whose value differs from what was set, or whose default is not zero.

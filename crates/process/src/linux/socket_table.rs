@@ -1,78 +1,77 @@
 //! The tables of sockets in `/proc/net`. See proc_net(5).
 
-use super::descriptor::{Descriptor, Object};
-use super::incoming::UNBOUND;
+use super::descriptor::{Descriptor, Object, OpenFile};
 use super::machine::Machine;
 use super::tcp::{CLOSED, ESTABLISHED, LISTENING};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-const HEADER: &str =
-    "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n";
-/// The columns that follow the state: queues, timers, the user and the inode.
-const ZEROS: &str = "00000000:00000000 00:00000000 00000000     0        0 0";
+const IPV4_HEADER: &str = "  sl  local_address rem_address  ";
+const IPV6_HEADER: &str = "  sl  local_address                         remote_address                       ";
+const HEADER_END: &str = "st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
+/// The columns between the state and the inode: queues, timers and the user.
+const ZEROS: &str = "00000000:00000000 00:00000000 00000000     0        0";
+/// The columns after the inode: the number of references and the hidden address in the kernel.
+const ROW_END: &str = "1 0000000000000000";
 
-/// Returns the contents of the file at `path` in `/proc`, if it is the table of TCP or UDP sockets.
+/// Returns the contents of the file at `path` in `/proc`, if it is a table of TCP or UDP sockets.
 pub(super) fn contents(path: &str, machine: &Machine) -> Option<String> {
-    let protocol = path.strip_prefix("self/").unwrap_or(path).strip_prefix("net/")?;
-    if !["tcp", "udp"].contains(&protocol) {
-        return None;
-    }
+    // The directory of each process has the same tables.
+    let (_, table) = path.split_once("net/")?;
+    let header = match table {
+        "tcp" | "udp" => IPV4_HEADER,
+        "tcp6" | "udp6" => IPV6_HEADER,
+        _ => return None,
+    };
 
     // Processes can share a socket.
     let mut rows = BTreeSet::new();
     for process in machine.processes.borrow().iter() {
-        let descriptors = process.descriptors.borrow();
-        rows.extend(
-            descriptors
-                .values()
-                .filter_map(|descriptor| socket_row(protocol, descriptor)),
-        );
+        for descriptor in process.descriptors.borrow().values() {
+            if let Descriptor::Simulated(file) = descriptor {
+                rows.extend(socket_row(table, file));
+            }
+        }
     }
 
     let rows: String = rows
         .iter()
         .enumerate()
-        .map(|(slot, row)| format!("{slot:4}: {row} {ZEROS}\n"))
+        .map(|(slot, row)| format!("{slot:4}: {row}\n"))
         .collect();
-    Some(format!("{HEADER}{rows}"))
+    Some(format!("{header} {HEADER_END}\n{rows}"))
 }
 
-/// Returns the addresses and the state of a socket, if the table of `protocol` lists it.
-fn socket_row(protocol: &str, descriptor: &Descriptor) -> Option<String> {
-    let Descriptor::Simulated(file) = descriptor else {
+/// Returns the row of a socket without its number, if `table` lists it.
+fn socket_row(table: &str, file: &OpenFile) -> Option<String> {
+    let local = file.local_address().ok()?;
+    let is_bound = local.port() != 0;
+    if !is_bound || local.is_ipv6() != table.ends_with('6') {
         return None;
+    }
+
+    let peer = file.peer_address().ok();
+    let state = match (table.trim_end_matches('6'), &file.object) {
+        ("tcp", Object::Tcp(_)) | ("udp", Object::Udp(_)) if peer.is_some() => ESTABLISHED,
+        ("tcp", Object::Tcp(socket)) if socket.is_listening() => LISTENING,
+        ("udp", Object::Udp(_)) => CLOSED,
+        _ => return None,
     };
 
-    match (protocol, &file.object) {
-        ("tcp", Object::Tcp(socket)) => match socket.peer_address() {
-            Ok(peer) => format_row(socket.local_address(), peer, ESTABLISHED),
-            Err(_) if socket.is_listening() => format_row(socket.local_address(), UNBOUND, LISTENING),
-            Err(_) => None,
-        },
-        ("udp", Object::Udp(socket)) => {
-            let socket = socket.borrow();
-            match socket.peer_address() {
-                Ok(peer) => format_row(socket.local_address(), peer, ESTABLISHED),
-                Err(_) => format_row(socket.local_address(), UNBOUND, CLOSED),
-            }
-        }
-        _ => None,
-    }
-}
-
-fn format_row(local: SocketAddr, peer: SocketAddr, state: u8) -> Option<String> {
-    let is_bound = local.port() != 0;
-    is_bound.then(|| format!("{} {} {state:02X}", format_address(local), format_address(peer)))
+    let no_peer = match local {
+        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
+    };
+    let local = format_address(local);
+    let peer = format_address(peer.unwrap_or(no_peer));
+    Some(format!("{local} {peer} {state:02X} {ZEROS} {} {ROW_END}", file.inode))
 }
 
 fn format_address(address: SocketAddr) -> String {
-    let SocketAddr::V4(address) = address else {
-        unreachable!("the simulated network has only IPv4 addresses")
+    let words = match address.ip() {
+        IpAddr::V4(ip) => vec![u32::from_ne_bytes(ip.octets())],
+        IpAddr::V6(ip) => bytemuck::cast::<_, [u32; 4]>(ip.octets()).to_vec(),
     };
-    format!(
-        "{:08X}:{:04X}",
-        u32::from_ne_bytes(address.ip().octets()),
-        address.port()
-    )
+    let ip: String = words.iter().map(|word| format!("{word:08X}")).collect();
+    format!("{ip}:{:04X}", address.port())
 }

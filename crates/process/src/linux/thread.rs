@@ -5,8 +5,10 @@ use super::injector::RED_ZONE_BYTES;
 use super::machine::Machine;
 use super::process::Process;
 use super::raw;
-use super::tracee::{SIGNAL_SET_BYTES, Stop, Tracee, signal_bit, syscall_result, with_syscall};
-use crate::ProcessError;
+use super::spin::{self, Cycle, Progress};
+use super::thread_status::signal_bit;
+use super::tracee::{SIGNAL_SET_BYTES, Stop, Tracee, syscall_result, with_syscall};
+use crate::{ProcessError, output};
 use nix::errno::Errno;
 use nix::libc::{SIGCHLD, SIGCONT, SIGURG, SIGWINCH, user_regs_struct};
 use std::future::{pending, poll_fn};
@@ -29,6 +31,8 @@ const STOPS_PER_DELAY: u64 = 1024;
 const MAX_EMPTY_POLLS: u64 = 8;
 /// The number of consecutive lookups after which they take time, because the thread is waiting for a file in a loop.
 const MAX_LOOKUPS: u64 = 50_000;
+/// A spinning thread executes fewer than this many instructions per millisecond.
+const SPIN_STEPS_PER_MS: u64 = 16;
 /// The signals that have no effect unless they have a handler.
 const IGNORED_BY_DEFAULT: u64 = signal_bit(SIGCHLD) | signal_bit(SIGCONT) | signal_bit(SIGURG) | signal_bit(SIGWINCH);
 
@@ -109,8 +113,8 @@ pub(super) struct Thread {
     pub empty_polls: u64,
     /// The number of [lookups](Thread::is_lookup) since the last other system call.
     lookups: u64,
-    /// The number of processes that had ended when the thread last polled for a child.
-    pub seen_exits: u64,
+    /// The value of [`Machine::state_changes`] when the thread last polled for a child.
+    pub seen_state_changes: u64,
     /// The number of requests that the current `io_submit` has performed.
     pub submitted_requests: u64,
     /// The number of process events when the thread last had no signal to handle.
@@ -126,14 +130,25 @@ impl Thread {
             registers: None,
             empty_polls: 0,
             lookups: 0,
-            seen_exits: 0,
+            seen_state_changes: 0,
             submitted_requests: 0,
             seen_events: 0,
         }
     }
 
     /// Runs the thread until it stops. A `signal` other than 0 is delivered.
-    pub(super) async fn resume(&mut self, signal: i32) -> Result<Stop, ProcessError> {
+    pub(super) async fn resume(&mut self, mut signal: i32) -> Result<Stop, ProcessError> {
+        loop {
+            match self.run_alone(signal).await? {
+                Progress::Stopped(stop) => return Ok(stop),
+                Progress::Spinning(cycle) => self.spin(cycle).await?,
+            }
+            signal = 0;
+        }
+    }
+
+    /// Runs the thread, and nothing else, until it stops or spins.
+    async fn run_alone(&mut self, signal: i32) -> Result<Progress, ProcessError> {
         // The thread has stopped its own process. Its task is not polled again before that continues.
         if self.process.is_stopped.get() {
             yield_now().await;
@@ -145,13 +160,42 @@ impl Thread {
         self.machine.clock.publish();
         raw::match_tracee_traps();
         self.seen_events = self.machine.signals.events.notifications();
-        let stop = self.with_disk(|| self.tracee.resume(signal));
+        let progress = self.with_disk(|| spin::run(self.process.leader, self.tracee, signal));
+        self.machine.check_watched_files();
 
         // The power has failed during a disk operation.
         if self.machine.host.is_halted() {
             return pending().await;
         }
-        stop
+        progress
+    }
+
+    /// Lets time pass and other threads run, until the thread may be able to leave its cycle.
+    ///
+    /// It waits at changing positions, because it may hold a lock during a part of the cycle.
+    async fn spin(&self, mut cycle: Cycle) -> Result<(), ProcessError> {
+        self.log(format_args!("spins in a cycle of {} instructions", cycle.length));
+
+        let mut position = self.machine.random_below(cycle.length);
+        loop {
+            self.with_disk(|| cycle.move_to(position))?;
+            self.machine.host.sleep(Duration::from_millis(1)).await;
+            if self.may_have_signal() || self.with_disk(|| cycle.may_have_ended()) {
+                return Ok(());
+            }
+            position += self.machine.random_below(SPIN_STEPS_PER_MS);
+        }
+    }
+
+    /// Adds a line about this thread to the log of system calls, if that is enabled.
+    pub(super) fn log(&self, message: std::fmt::Arguments) {
+        if !output::logs_syscalls() {
+            return;
+        }
+
+        let program = self.process.program.borrow();
+        let thread = self.process.thread_index(self.tracee).unwrap_or(0);
+        output::log(&self.machine.host, format_args!("{program}[{thread}] {message}"));
     }
 
     /// Calls `run` with the simulated disk up to date, and then records the effects of its faults.

@@ -1,9 +1,10 @@
 //! A thread that the simulator traces. See ptrace(2).
 //!
-//! A tracee is stopped at all times, except during a call of [`Tracee::resume`] or [`Tracee::finish_syscall`].
+//! A tracee is stopped at all times, except during [`Tracee::resume`], [`Tracee::step`] or [`Tracee::finish_syscall`].
 
-use super::raw::{self, RunUntil};
-use super::watchdog;
+use super::raw::{self, RunUntil, SignalInfo};
+use super::thread_status::{Signals, ThreadStatus};
+use super::watchdog::{self, TimeSlice, Watched};
 use crate::ProcessError;
 use crate::error::cannot;
 use bytemuck::Pod;
@@ -16,13 +17,14 @@ use nix::unistd::Pid;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, WaitOptions, pidfd_getfd, pidfd_open, waitpid};
 use std::fs::File;
 use std::io::{IoSlice, IoSliceMut};
+use std::ops::Range;
 use std::path::PathBuf;
 use syscalls::Sysno;
 
 /// The value of `orig_rax` that makes the kernel neither execute nor restart a system call.
 pub(super) const NO_SYSCALL: u64 = u64::MAX;
 /// The length of the `syscall` instruction, in bytes.
-pub(super) const SYSCALL_BYTES: u64 = 2;
+const SYSCALL_BYTES: u64 = 2;
 /// The highest number of a signal, and the size of the kernel's set of signals.
 pub(super) const MAX_SIGNAL: i32 = 64;
 pub(super) const SIGNAL_SET_BYTES: i64 = 8;
@@ -44,20 +46,6 @@ pub(super) enum Stop {
     Exec,
     /// It is exiting or has exited, with this wait status.
     Exit(i32),
-}
-
-/// The signals of a thread, as bit sets.
-pub(super) struct Signals {
-    pub pending: u64,
-    pub blocked: u64,
-    /// The signals that the thread has set to be ignored.
-    pub ignored: u64,
-    pub caught: u64,
-}
-
-/// Returns the bit of `signal` in a signal set.
-pub(super) const fn signal_bit(signal: i32) -> u64 {
-    1 << (signal - 1)
 }
 
 /// Describes memory of a tracee.
@@ -82,17 +70,71 @@ fn trace_error(error: Errno) -> ProcessError {
 }
 
 impl Tracee {
-    /// Runs the thread until it stops. A `signal` other than 0 is delivered. Call [`Tracee::check_alive`] first if this
-    /// is the first of several threads.
-    pub(super) fn resume(self, signal: i32) -> Result<Stop, ProcessError> {
+    /// Runs the thread until it stops, or returns `None` once it has used up `slice`. A `signal` other than 0 is
+    /// delivered. Call [`Tracee::check_alive`] first if this is the first of several threads.
+    pub(super) fn resume(self, signal: i32, slice: TimeSlice) -> Result<Option<Stop>, ProcessError> {
         raw::resume(self.0, RunUntil::Event, signal).map_err(trace_error)?;
-        self.wait()
+        let Watched {
+            result,
+            was_interrupted,
+        } = watchdog::watch(self.0, Some(slice), || self.wait_status())?;
+
+        let stop = self.decode_stop(result)?;
+        if was_interrupted {
+            self.finish_interruption(stop)
+        } else {
+            Ok(Some(stop))
+        }
+    }
+
+    /// Removes the watchdog's `SIGSTOP` from a thread that may have reached `stop` before that signal. Returns the stop
+    /// if it remains to be handled.
+    fn finish_interruption(self, stop: Stop) -> Result<Option<Stop>, ProcessError> {
+        match stop {
+            Stop::Signal(libc::SIGSTOP) => return Ok(None),
+            // The thread skips the call, takes the signal, and then makes the call again.
+            Stop::Syscall => {
+                self.set_registers(before_syscall(self.registers()?))?;
+                self.take_interruption()?;
+                return self.run_until(RunUntil::Event).map(Some);
+            }
+            // The thread skips this signal, which then replaces `SIGSTOP`.
+            Stop::Signal(_) => {
+                let info = ptrace::getsiginfo(self.0).map_err(trace_error)?;
+                self.take_interruption()?;
+                ptrace::setsiginfo(self.0, &info).map_err(trace_error)?;
+            }
+            Stop::Exit(_) => {}
+            Stop::SyscallBoundary | Stop::Cloned(_) | Stop::Exec => {
+                unreachable!("a time slice should not end during the call with which it starts")
+            }
+        }
+        Ok(Some(stop))
+    }
+
+    /// Moves the thread to the delivery of its pending `SIGSTOP`. It executes no instruction and takes no other signal.
+    fn take_interruption(self) -> Result<(), ProcessError> {
+        let mask = self.signal_mask()?;
+        self.set_signal_mask(u64::MAX)?;
+        match self.run_until(RunUntil::Event)? {
+            Stop::Signal(libc::SIGSTOP) => self.set_signal_mask(mask),
+            _ => Err(ProcessError::Killed),
+        }
+    }
+
+    /// Executes one instruction, after which the thread stops with `SIGTRAP`.
+    pub(super) fn step(self) -> Result<Stop, ProcessError> {
+        self.run_until(RunUntil::NextInstruction)
     }
 
     /// Runs the thread until its current system call has finished.
     pub(super) fn finish_syscall(self) -> Result<Stop, ProcessError> {
+        self.run_until(RunUntil::SyscallBoundary)
+    }
+
+    fn run_until(self, until: RunUntil) -> Result<Stop, ProcessError> {
         self.check_alive()?;
-        raw::resume(self.0, RunUntil::SyscallBoundary, 0).map_err(trace_error)?;
+        raw::resume(self.0, until, 0).map_err(trace_error)?;
         self.wait()
     }
 
@@ -109,7 +151,12 @@ impl Tracee {
 
     /// Waits for the next stop.
     pub(super) fn wait(self) -> Result<Stop, ProcessError> {
-        let status = watchdog::watch(self.0, || self.wait_status())?.map_err(cannot("wait for a process"))?;
+        let watched = watchdog::watch(self.0, None, || self.wait_status())?;
+        self.decode_stop(watched.result)
+    }
+
+    fn decode_stop(self, wait_status: rustix::io::Result<i32>) -> Result<Stop, ProcessError> {
+        let status = wait_status.map_err(cannot("wait for a process"))?;
         if !libc::WIFSTOPPED(status) {
             return Ok(Stop::Exit(status));
         }
@@ -178,6 +225,31 @@ impl Tracee {
         ptrace::setregs(self.0, registers).map_err(trace_error)
     }
 
+    /// Returns the vector and floating-point registers, in a form that is equal if their values are.
+    pub(super) fn vector_registers(self) -> Result<Vec<u8>, ProcessError> {
+        // These parts depend on when the kernel last saved the registers. See the Intel SDM, volume 1, section 13.4.
+        const LAST_X87_INSTRUCTION: Range<usize> = 6..24;
+        const RESERVED_AND_HEADER: Range<usize> = 416..576;
+
+        let mut area = raw::xsave_area(self.0).map_err(trace_error)?;
+        area[LAST_X87_INSTRUCTION].fill(0);
+        area[RESERVED_AND_HEADER].fill(0);
+        Ok(area)
+    }
+
+    pub(super) fn signal_mask(self) -> Result<u64, ProcessError> {
+        raw::signal_mask(self.0).map_err(trace_error)
+    }
+
+    pub(super) fn set_signal_mask(self, mask: u64) -> Result<(), ProcessError> {
+        raw::set_signal_mask(self.0, mask).map_err(trace_error)
+    }
+
+    /// Replaces the description of the signal that is about to be delivered.
+    pub(super) fn set_signal_info(self, info: &SignalInfo) -> Result<(), ProcessError> {
+        raw::set_signal_info(self.0, info).map_err(trace_error)
+    }
+
     /// Returns the `si_code` of the signal that is about to be delivered.
     pub(super) fn signal_code(self) -> Result<i32, ProcessError> {
         Ok(ptrace::getsiginfo(self.0).map_err(trace_error)?.si_code)
@@ -201,36 +273,22 @@ impl Tracee {
             .map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 
+    pub(super) fn status(self) -> Result<ThreadStatus, ProcessError> {
+        ThreadStatus::read(self.0).map_err(cannot("read the status of a process"))
+    }
+
     /// Returns the ID that the thread has in the sandbox.
     pub(super) fn sandbox_id(self) -> Result<u32, Errno> {
-        let status = std::fs::read_to_string(self.proc_path("status")).map_err(|_| Errno::ESRCH)?;
-        let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-        ids.and_then(|ids| ids.split_whitespace().next_back()?.parse().ok())
-            .ok_or(Errno::ESRCH)
+        let status = self.status().map_err(|_| Errno::ESRCH)?;
+        status.sandbox_id().ok_or(Errno::ESRCH)
     }
 
     pub(super) fn signals(self) -> Result<Signals, ProcessError> {
-        let status = std::fs::read(self.proc_path("status")).map_err(cannot("read the status of a process"))?;
-        let status = String::from_utf8_lossy(&status);
-        let set = |name: &str| {
-            let value = status.lines().find_map(|line| line.strip_prefix(name));
-            value
-                .and_then(|value| u64::from_str_radix(value.trim(), 16).ok())
-                .unwrap_or(0)
-        };
-
-        let pending = set("SigPnd:") | set("ShdPnd:");
-        Ok(Signals {
-            pending,
-            blocked: set("SigBlk:"),
-            ignored: set("SigIgn:"),
-            caught: set("SigCgt:"),
-        })
+        Ok(self.status()?.signals())
     }
 
     pub(super) fn has_pending(self, signal: i32) -> bool {
-        self.signals()
-            .is_ok_and(|signals| signals.pending & signal_bit(signal) != 0)
+        self.signals().is_ok_and(|signals| signals.is_pending(signal))
     }
 
     /// Reads a word of code, which may be write-protected or unreadable.
@@ -344,6 +402,16 @@ pub(super) fn with_syscall(registers: user_regs_struct, syscall: Sysno, args: &[
         r10,
         r8,
         r9,
+        ..registers
+    }
+}
+
+/// Returns the registers with which a thread skips the system call that it is starting, and then makes it again.
+pub(super) fn before_syscall(registers: user_regs_struct) -> user_regs_struct {
+    user_regs_struct {
+        rip: registers.rip - SYSCALL_BYTES,
+        rax: registers.orig_rax,
+        orig_rax: NO_SYSCALL,
         ..registers
     }
 }

@@ -1,11 +1,15 @@
-//! Detects a traced thread that does not stop, and kills it so that the simulator's wait ends.
+//! Ends the simulator's wait for a traced thread that does not stop. It interrupts the thread at the end of its time
+//! slice, and kills it at a limit.
 //!
 //! The watchdog counts the thread's own CPU time and the polls that find it asleep, so a busy machine does not trigger
 //! it.
 
 #![allow(clippy::disallowed_methods, reason = "processes that hang are detected in real time")]
 
+use super::raw;
+use super::thread_status::ThreadStatus;
 use crate::ProcessError;
+use nix::libc::{SIGCONT, SIGSTOP};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use schism_sim::clock::interpose;
@@ -13,13 +17,30 @@ use schism_sim::host::lock;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The CPU time that a thread may use between two stops.
-const MAX_CPU_TIME: Duration = Duration::from_secs(10);
+pub(super) const MAX_CPU_TIME: Duration = Duration::from_secs(10);
 /// The time that a thread may sleep in the kernel between two stops.
 const MAX_SLEEP: Duration = Duration::from_secs(10);
 /// The unit of CPU time in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
+
+/// The CPU time after which a thread is interrupted with `SIGSTOP`, which it cannot block.
+#[derive(Clone, Copy)]
+pub(super) struct TimeSlice {
+    /// The process of the thread. Its other threads are stopped, so its CPU time is that of the thread.
+    pub process: Pid,
+    /// Time in the kernel does not count. The system call with which the thread resumes has therefore ended before the
+    /// signal is sent, which could make that call restart or return early.
+    pub user_time: Duration,
+}
+
+/// The result of a wait.
+pub(super) struct Watched<T> {
+    pub result: T,
+    /// Whether `SIGSTOP` was sent. It is still pending if the thread has stopped for another reason first.
+    pub was_interrupted: bool,
+}
 
 /// What the simulator's thread is waiting for.
 #[derive(Default)]
@@ -27,6 +48,8 @@ struct Activity {
     /// The number of waits so far.
     waits: u64,
     running: Option<Pid>,
+    slice: Option<TimeSlice>,
+    was_interrupted: bool,
     /// The reason why the watchdog killed the running thread.
     error: Option<ProcessError>,
 }
@@ -36,18 +59,30 @@ thread_local! {
 }
 
 /// Calls `wait`, which blocks until `thread` stops.
-pub(super) fn watch<T>(thread: Pid, wait: impl FnOnce() -> T) -> Result<T, ProcessError> {
+pub(super) fn watch<T>(
+    thread: Pid,
+    slice: Option<TimeSlice>,
+    wait: impl FnOnce() -> T,
+) -> Result<Watched<T>, ProcessError> {
     ACTIVITY.with(|shared| {
         let mut activity = lock(shared);
         activity.waits += 1;
         activity.running = Some(thread);
+        activity.slice = slice;
+        activity.was_interrupted = false;
         drop(activity);
 
         let result = wait();
 
         let mut activity = lock(shared);
         activity.running = None;
-        activity.error.take().map_or(Ok(result), Err)
+        match activity.error.take() {
+            Some(error) => Err(error),
+            None => Ok(Watched {
+                result,
+                was_interrupted: activity.was_interrupted,
+            }),
+        }
     })
 }
 
@@ -59,32 +94,32 @@ fn start() -> Arc<Mutex<Activity>> {
     activity
 }
 
-/// The time that a thread has used within one wait of the simulator.
+/// The time that a thread has used within one wait of the simulator, counted from the first sample of each kind.
 #[derive(Default)]
 struct Usage {
     wait: u64,
-    first_cpu_ticks: u64,
-    last_cpu_ticks: u64,
+    first_user_time: Option<Duration>,
+    first_cpu_ticks: Option<u64>,
     slept: Duration,
 }
 
 impl Usage {
-    /// Adds a sample that was taken during the wait with this number. A new wait discards the earlier samples.
-    fn add(&mut self, wait: u64, sample: &ThreadSample) {
-        if wait != self.wait {
-            self.wait = wait;
-            self.first_cpu_ticks = sample.cpu_ticks;
-            self.slept = Duration::ZERO;
-        }
+    fn has_used(&mut self, slice: TimeSlice) -> bool {
+        let Ok(user_time) = raw::user_time(slice.process) else {
+            return false;
+        };
+        let first_user_time = *self.first_user_time.get_or_insert(user_time);
+        user_time >= first_user_time + slice.user_time
+    }
 
-        self.last_cpu_ticks = sample.cpu_ticks;
+    fn exceeded_limit(&mut self, thread: Pid) -> Option<ProcessError> {
+        let sample = sample_thread(thread)?;
+        let first_cpu_ticks = *self.first_cpu_ticks.get_or_insert(sample.cpu_ticks);
         if sample.is_asleep {
             self.slept += POLL_INTERVAL;
         }
-    }
 
-    fn exceeded_limit(&self) -> Option<ProcessError> {
-        if self.last_cpu_ticks - self.first_cpu_ticks >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
+        if sample.cpu_ticks - first_cpu_ticks >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
             Some(ProcessError::Spinning(MAX_CPU_TIME))
         } else if self.slept >= MAX_SLEEP {
             Some(ProcessError::Blocked(MAX_SLEEP))
@@ -94,7 +129,7 @@ impl Usage {
     }
 }
 
-/// Samples the running thread at intervals, and kills it if it exceeds a limit within one wait of the simulator.
+/// Samples the running thread at intervals. Signals are sent under the lock, so a wait that ends knows of all of them.
 fn poll(watched: &Weak<Mutex<Activity>>) {
     let mut usage = Usage::default();
 
@@ -103,15 +138,34 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
         let Some(shared) = watched.upgrade() else { return };
         let mut activity = lock(&shared);
         let Some(thread) = activity.running else { continue };
-        let Some(sample) = sample_thread(thread) else { continue };
 
-        usage.add(activity.waits, &sample);
-        if let Some(error) = usage.exceeded_limit() {
+        // Nearly all waits end before the next poll, and need no sample.
+        if usage.wait != activity.waits {
+            usage = Usage {
+                wait: activity.waits,
+                ..Usage::default()
+            };
+            continue;
+        }
+
+        if let Some(error) = usage.exceeded_limit(thread) {
             activity.error = Some(error);
             // The thread may have stopped and been killed in the meantime.
             let _ = kill(thread, Signal::SIGKILL);
+        } else if let Some(slice) = activity.slice
+            && !activity.was_interrupted
+            && usage.has_used(slice)
+            && can_interrupt(thread)
+        {
+            raw::signal_thread(thread, SIGSTOP);
+            activity.was_interrupted = true;
         }
     }
+}
+
+/// Returns `false` if `SIGSTOP` would discard a pending `SIGCONT`, which the program could notice.
+fn can_interrupt(thread: Pid) -> bool {
+    ThreadStatus::read(thread).is_ok_and(|status| !status.signals().is_pending(SIGCONT))
 }
 
 struct ThreadSample {

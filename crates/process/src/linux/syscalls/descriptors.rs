@@ -2,7 +2,7 @@
 
 use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::linux::counter::Counter;
-use crate::linux::descriptor::{Descriptor, Object};
+use crate::linux::descriptor::{Descriptor, Object, OpenFile};
 use crate::linux::epoll::Epoll;
 use crate::linux::interfaces::{self, REQUEST_BYTES};
 use crate::linux::signals::SignalFd;
@@ -24,10 +24,6 @@ fn placeholder_args(flags: i32) -> [u64; 3] {
     ]
 }
 
-fn descriptor(object: Object, flags: i32) -> Option<Descriptor> {
-    Some(Descriptor::new(object, flags))
-}
-
 impl Thread {
     /// Returns the error for a descriptor that a call cannot use, which is `error` unless the descriptor is closed.
     pub(super) fn descriptor_error(&self, fd: Fd, error: Errno) -> Errno {
@@ -38,10 +34,16 @@ impl Thread {
         }
     }
 
-    /// Ends the current call by returning a new descriptor for `object`.
-    pub(super) fn open_object(&self, object: Object, flags: i32) -> SyscallResult {
+    /// Makes the kernel's new descriptor `fd` the placeholder of `object`.
+    pub(super) fn install_object(&self, fd: Fd, object: Object, flags: i32) {
+        let file = self.machine.open(object, flags);
+        self.process.set_descriptor(fd, Some(Descriptor::Simulated(file)));
+    }
+
+    /// Ends the current call by returning a new descriptor for `file`.
+    pub(super) fn return_file(&self, file: Rc<OpenFile>, flags: i32) -> SyscallResult {
         let fd = self.execute(Sysno::socket, &placeholder_args(flags))?;
-        self.process.set_descriptor(fd as Fd, descriptor(object, flags));
+        self.process.set_descriptor(fd as Fd, Some(Descriptor::Simulated(file)));
         Ok(Outcome::Return(fd))
     }
 
@@ -51,7 +53,7 @@ impl Thread {
         self.execute(Sysno::socketpair, &[family, socket_type, protocol, array])?;
 
         for (fd, object) in self.tracee.read::<[Fd; 2]>(array)?.into_iter().zip(objects) {
-            self.process.set_descriptor(fd, descriptor(object, flags));
+            self.install_object(fd, object, flags);
         }
         SUCCESS
     }
@@ -71,7 +73,7 @@ impl Thread {
             timerfd_create(clock_id: ClockId, flags: i32) =>
                 (Object::TimerFd { clock_id, expiries: Rc::default(), timer: RefCell::default() }, flags),
         });
-        self.open_object(object, flags)
+        self.return_file(self.machine.open(object, flags), flags)
     }
 
     pub(super) fn signalfd(&self, fd: Fd, mask_address: Ptr, mask_bytes: u64, flags: i32) -> SyscallResult {
@@ -86,7 +88,7 @@ impl Thread {
                     mask: mask.into(),
                     state: self.machine.signals.clone(),
                 });
-                self.process.set_descriptor(fd, descriptor(object, flags));
+                self.install_object(fd, object, flags);
             }
         }
         Ok(Outcome::Return(fd as u64))

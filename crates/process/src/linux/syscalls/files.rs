@@ -349,18 +349,25 @@ impl Thread {
     /// Handles the `stat` calls. A simulated descriptor appears as a socket or a pipe. For any other file, the kernel's
     /// answer is made the same in every run.
     pub(super) fn stat(&self, call: Call) -> SyscallResult {
-        let (fd, address) = match_call!(call, {
-            stat(_path: Ptr, status: Ptr) | lstat(_path: Ptr, status: Ptr) => (None, status),
-            fstat(fd: Fd, status: Ptr) => (Some(fd), status),
-            newfstatat(dir_fd: Fd, path: Ptr, status: Ptr) => {
+        let (simulated, address) = match_call!(call, {
+            stat(path: Ptr, status: Ptr) => (self.linked_file(libc::AT_FDCWD, path), status),
+            lstat(_path: Ptr, status: Ptr) => (None, status),
+            fstat(fd: Fd, status: Ptr) => (self.process.file(fd), status),
+            newfstatat(dir_fd: Fd, path: Ptr, status: Ptr, flags: i32) => {
                 let has_path = self.tracee.read_optional::<u8>(path)?.is_some_and(|first| first != 0);
-                if has_path { (None, status) } else { (Some(dir_fd), status) }
+                if !has_path {
+                    (self.process.file(dir_fd), status)
+                } else if flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
+                    (self.linked_file(dir_fd, path), status)
+                } else {
+                    (None, status)
+                }
             },
         });
 
-        let stat = match fd.and_then(|fd| self.process.file(fd)) {
-            Some(file) if file.object.is_socket() => special_file(libc::S_IFSOCK),
-            Some(_) => special_file(libc::S_IFIFO),
+        let stat = match simulated {
+            Some(file) if file.object.is_socket() => special_file(libc::S_IFSOCK, file.inode),
+            Some(file) => special_file(libc::S_IFIFO, file.inode),
             None => {
                 self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;

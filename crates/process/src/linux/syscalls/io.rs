@@ -1,13 +1,13 @@
 //! Reading and writing.
 
 use super::time::Unit;
-use super::unix_sockets::{ControlBuffer, ControlData};
+use super::unix_sockets::{CONTROL_HEADER_BYTES, ControlBuffer, ControlData};
 use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::tracee::buffer;
-use crate::linux::{interfaces, raw};
+use crate::linux::{interfaces, raw, socket_address};
 use crate::pipe::ReadMode;
 use nix::errno::Errno;
 use nix::libc::{
@@ -15,7 +15,7 @@ use nix::libc::{
     SOL_SOCKET,
 };
 use nix::sys::uio::RemoteIoVec;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::task::Waker;
 use std::time::Duration;
 use syscalls::Sysno;
@@ -33,8 +33,8 @@ const CONTROL_LENGTH_OFFSET: u64 = 40;
 const FLAGS_OFFSET: u64 = 48;
 const MESSAGE_LENGTH_OFFSET: u64 = 56;
 
-/// The length of a control message with a `struct in_pktinfo`, without its padding.
-const PACKET_INFO_BYTES: u64 = 28;
+/// The alignment of control messages, in bytes.
+const CONTROL_ALIGNMENT: usize = 8;
 
 /// The arguments of a call that reads or writes.
 #[derive(Default)]
@@ -116,6 +116,15 @@ fn socket_timeout(file: &OpenFile, name: i32) -> Option<Duration> {
         .to_duration(timeval)
         .ok()
         .filter(|timeout| !timeout.is_zero())
+}
+
+/// Appends a `struct cmsghdr` and its data. See cmsg(3).
+fn append_control_message(messages: &mut Vec<u8>, level: i32, message_type: i32, data: &[u8]) {
+    messages.resize(messages.len().next_multiple_of(CONTROL_ALIGNMENT), 0);
+    messages.extend((CONTROL_HEADER_BYTES + data.len() as u64).to_ne_bytes());
+    messages.extend(level.to_ne_bytes());
+    messages.extend(message_type.to_ne_bytes());
+    messages.extend(data);
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -311,7 +320,6 @@ impl Thread {
         let Message { bytes, sender, .. } = message;
         let copied_bytes = bytes.len().min(transfer.length());
         self.tracee.scatter(&transfer.buffers, &bytes[..copied_bytes])?;
-        self.write_sized(transfer.name, transfer.name_length, sender)?;
 
         // With `MSG_TRUNC`, the call returns the whole length, even if less has fitted.
         received.length += if transfer.has_flag(MSG_TRUNC) {
@@ -321,46 +329,47 @@ impl Thread {
         };
         received.is_truncated = copied_bytes < bytes.len();
 
-        if let Some(info) = self.packet_info(file, sender) {
-            received.control = self.copy_packet_info(&info, transfer.control)?;
+        match socket_address::decode(sender) {
+            Some(SocketAddr::V4(udp_sender)) => {
+                let name = socket_address::encode(file.family.get().endpoint(udp_sender.into()));
+                self.write_sized(transfer.name, transfer.name_length, &name)?;
+
+                let info = self.packet_info(file, *udp_sender.ip());
+                received.control = self.copy_control_messages(&info, transfer.control)?;
+            }
+            _ => self.write_sized(transfer.name, transfer.name_length, sender)?,
         }
         Ok(copied_bytes)
     }
 
-    /// Copies as much of an `IP_PKTINFO` control message as fits into the program's `control` buffer.
-    fn copy_packet_info(&self, info: &[u8], control: ControlBuffer) -> Result<ControlData, Errno> {
-        let length = control.length.min(info.len() as u64);
-        self.tracee.write_slice(control.address, &info[..length as usize])?;
+    /// Copies as much of `messages` as fits into the program's `control` buffer.
+    fn copy_control_messages(&self, messages: &[u8], control: ControlBuffer) -> Result<ControlData, Errno> {
+        let copied_bytes = messages.len().min(control.length as usize);
+        self.tracee.write_slice(control.address, &messages[..copied_bytes])?;
         Ok(ControlData {
-            length,
-            is_truncated: length < PACKET_INFO_BYTES,
+            length: control
+                .length
+                .min(messages.len().next_multiple_of(CONTROL_ALIGNMENT) as u64),
+            is_truncated: copied_bytes < messages.len(),
         })
     }
 
-    /// Returns the `IP_PKTINFO` control message of a datagram from the `sockaddr_in` `sender`, if `file` asks for it.
-    fn packet_info(&self, file: &OpenFile, sender: &[u8]) -> Option<Vec<u8>> {
-        let Object::Udp(_) = file.object else { return None };
-        let option = file.option((libc::SOL_IP, libc::IP_PKTINFO))?;
-        let is_disabled = option.iter().all(|byte| *byte == 0);
-        if is_disabled {
-            return None;
+    /// Returns the control messages that tell where a datagram from `sender` has arrived, if `file` asks for any.
+    fn packet_info(&self, file: &OpenFile, sender: Ipv4Addr) -> Vec<u8> {
+        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender);
+        let mut messages = Vec::new();
+
+        if file.is_enabled((libc::SOL_IPV6, libc::IPV6_RECVPKTINFO)) {
+            // A `struct in6_pktinfo`.
+            let info = [&address.to_ipv6_mapped().octets()[..], &index.to_ne_bytes()].concat();
+            append_control_message(&mut messages, libc::SOL_IPV6, libc::IPV6_PKTINFO, &info);
         }
-
-        // The IP address follows two bytes each of family and port.
-        let sender_ip = Ipv4Addr::new(sender[4], sender[5], sender[6], sender[7]);
-        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender_ip);
-
-        // A `struct cmsghdr`.
-        let mut bytes = PACKET_INFO_BYTES.to_ne_bytes().to_vec();
-        bytes.extend(libc::SOL_IP.to_ne_bytes());
-        bytes.extend(libc::IP_PKTINFO.to_ne_bytes());
-
-        // A `struct in_pktinfo`, with the local and the destination address, and padding.
-        bytes.extend(index.to_ne_bytes());
-        bytes.extend(address.octets());
-        bytes.extend(address.octets());
-        bytes.extend([0; 4]);
-        Some(bytes)
+        if file.is_enabled((libc::SOL_IP, libc::IP_PKTINFO)) {
+            // A `struct in_pktinfo`, with the local and the destination address.
+            let info = [index.to_ne_bytes(), address.octets(), address.octets()].concat();
+            append_control_message(&mut messages, libc::SOL_IP, libc::IP_PKTINFO, &info);
+        }
+        messages
     }
 
     /// Reads a signalfd. Waits in simulated time until a signal is pending, and then lets the kernel execute the read.
@@ -462,7 +471,7 @@ impl Thread {
 
         match &file.object {
             Object::Udp(socket) if has_destination => {
-                let destination = self.read_address(transfer.name)?;
+                let destination = self.read_destination(file, transfer.name)?;
                 Ok(socket.borrow_mut().send(bytes, Some(destination))?)
             }
             Object::Netlink(socket) => {

@@ -51,7 +51,8 @@ impl Thread {
         let is_outside_data_dir = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !path.starts_with(DATA_DIR));
 
         match_call!(call, {
-            open(name: Ptr) | creat(name: Ptr) => is_on_machine(libc::AT_FDCWD, name),
+            open(name: Ptr) | creat(name: Ptr) | inotify_add_watch(_fd: Fd, name: Ptr) =>
+                is_on_machine(libc::AT_FDCWD, name),
             openat(dir_fd: Fd, name: Ptr) => is_on_machine(dir_fd, name),
             stat(name: Ptr) | lstat(name: Ptr) => is_outside_data_dir(libc::AT_FDCWD, name),
             newfstatat(dir_fd: Fd, name: Ptr) | statx(dir_fd: Fd, name: Ptr) => {
@@ -80,7 +81,7 @@ impl Thread {
     /// Handles `readlinkat`, with which Go finds its executable. The length of that path affects the heap, and with it the
     /// runtime's later calls, so it is padded with leading slashes. A fixed path would break the programs that derive their
     /// installation directory from it.
-    pub(super) fn read_link(&self, call: Call) -> SyscallResult {
+    pub(super) fn read_executable_link(&self, call: Call) -> SyscallResult {
         decode!(call, _dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32);
         if capacity < EXECUTABLE_PATH_BYTES as i32 || self.tracee.read_path(link).as_deref() != Ok("/proc/self/exe") {
             return Ok(Outcome::Passthrough);

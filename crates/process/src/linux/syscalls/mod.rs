@@ -4,10 +4,13 @@
 
 mod aio;
 mod arguments;
+mod children;
 mod credentials;
+mod descriptor_links;
 mod descriptors;
 mod files;
 mod io;
+mod ip_addresses;
 mod machine_independence;
 mod polling;
 mod processes;
@@ -15,12 +18,13 @@ mod sockets;
 mod splice;
 mod time;
 mod unix_sockets;
+mod watches;
 
 use super::image::{self, Instruction};
 use super::machine::Machine;
 use super::process::Process;
 use super::thread::{SyscallError, Thread, unsupported};
-use super::tracee::{NO_SYSCALL, SYSCALL_BYTES, Stop, Tracee, buffer, syscall_args};
+use super::tracee::{NO_SYSCALL, Stop, Tracee, before_syscall, buffer, syscall_args};
 use crate::error::abort_run;
 use crate::{ProcessError, output};
 use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
@@ -52,10 +56,13 @@ type SyscallResult = Result<Outcome, SyscallError>;
 const SUCCESS: SyscallResult = Ok(Outcome::Return(0));
 
 /// Returns `true` if a call must not affect the schedule. Whether `mmap` stops a thread depends on the processor, and
-/// libraries differ in how often they ask for IDs or read links.
-fn is_unscheduled(syscall: Sysno) -> bool {
-    use Sysno::{getegid, geteuid, getgid, getuid, mmap, readlinkat};
-    matches!(syscall, mmap | getuid | geteuid | getgid | getegid | readlinkat)
+/// libraries differ in how often they ask for IDs, read links or set the action for `SIGCHLD`.
+fn is_unscheduled(call: Call) -> bool {
+    match_call!(call, {
+        mmap() | getuid() | geteuid() | getgid() | getegid() | readlink() | readlinkat() => true,
+        rt_sigaction(signal: i32) => signal == libc::SIGCHLD,
+        _ => false,
+    })
 }
 
 /// Starts the task of a stopped thread.
@@ -120,6 +127,10 @@ impl Thread {
 
     /// Emulates the instruction that has caused `signal` and returns 0, or else returns the signal to deliver.
     async fn handle_signal(&mut self, signal: i32) -> Result<i32, ProcessError> {
+        if signal == libc::SIGCHLD {
+            self.describe_child_signal()?;
+        }
+
         let emulated = match signal {
             libc::SIGSEGV => image::emulate_instruction(self.tracee, self.machine.clock.uptime())?,
             _ => None,
@@ -166,7 +177,7 @@ impl Thread {
     /// Waits for the thread's turn, and then handles `call`, which is `None` if its number is unknown.
     async fn schedule_and_dispatch(&mut self, call: Option<Call>) -> SyscallResult {
         match call {
-            Some(call) if is_unscheduled(call.number) => {}
+            Some(call) if is_unscheduled(call) => {}
             Some(call) if self.is_lookup(call) => self.schedule_lookup().await,
             _ => self.schedule_call().await,
         }
@@ -174,8 +185,10 @@ impl Thread {
         let started_at = self.machine.host.now();
         let result = match call {
             Some(call) => self.dispatch(call).await,
-            // The call is newer than this table, so the program must expect kernels without it.
-            None => Err(Errno::ENOSYS.into()),
+            None => {
+                let number = self.tracee.registers()?.orig_rax;
+                self.refuse(&format!("number {number}"), Errno::ENOSYS)
+            }
         };
 
         // Count the consecutive polls that return at once without an event.
@@ -203,11 +216,7 @@ impl Thread {
         let changed = match result {
             Ok(Outcome::Passthrough | Outcome::ThreadExited) => return Ok(None),
             Ok(Outcome::Return(value)) => returning(value as i64),
-            // The thread goes back to the `syscall` instruction, with the number of the call in `rax`.
-            Ok(Outcome::Retry) => user_regs_struct {
-                rip: registers.rip - SYSCALL_BYTES,
-                ..returning(registers.orig_rax as i64)
-            },
+            Ok(Outcome::Retry) => before_syscall(registers),
             Err(SyscallError::Errno(errno)) => returning(-(errno as i64)),
             // Skip the call, but keep its number. When the kernel delivers the signal, it sees `ERESTARTSYS`, and
             // restarts or fails the call.
@@ -235,15 +244,10 @@ impl Thread {
     }
 
     fn log_syscall(&self, syscall: Option<Sysno>, args: [u64; 6], result: Option<i64>) {
-        let thread = self.process.thread_index(self.tracee).unwrap_or(0);
         let name = syscall.map_or("unknown", |syscall| syscall.name());
         let args = format!("{:#x}, {:#x}, {:#x}", args[0], args[1], args[2]);
         let result = result.map_or("?".into(), |result| result.to_string());
-        let program = self.process.program.borrow();
-        output::log(
-            &self.machine.host,
-            format_args!("{program}[{thread}] {name}({args}) = {result}"),
-        );
+        self.log(format_args!("{name}({args}) = {result}"));
     }
 
     /// Has the kernel execute `call` as the program has made it.
@@ -307,7 +311,7 @@ impl Thread {
 
             open() | creat() | openat() => self.open(call),
             stat() | lstat() | fstat() | newfstatat() => self.stat(call),
-            readlinkat() => self.read_link(call),
+            readlink() | readlinkat() => self.read_link(call),
             getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
@@ -317,6 +321,10 @@ impl Thread {
             rename() | renameat() | renameat2() => self.rename(),
             utimensat(dir_fd: Fd, path: Ptr) => self.set_times(dir_fd, path),
             utime(path: Ptr) | utimes(path: Ptr) => self.set_times(libc::AT_FDCWD, path),
+            inotify_init() => self.create_inotify(NO_FLAGS),
+            inotify_init1(flags: i32) => self.create_inotify(flags),
+            inotify_add_watch(fd: Fd, path: Ptr, mask: u32) => self.add_watch(fd, path, mask),
+            inotify_rm_watch() => Ok(Outcome::Passthrough),
 
             close() | close_range() => self.close(call),
             dup(fd: Fd) | dup2(fd: Fd) | dup3(fd: Fd) => self.finish_duplicate(fd, self.execute_call(call)?),
@@ -368,7 +376,7 @@ impl Thread {
             kill(_pid: i32, signal: i32) | tkill(_tid: i32, signal: i32) | rt_sigqueueinfo(_pid: i32, signal: i32)
             | tgkill(_pid: i32, _tid: i32, signal: i32) | rt_tgsigqueueinfo(_pid: i32, _tid: i32, signal: i32) =>
                 self.send_signal(call, signal),
-            rt_sigaction(_signal: i32, action: Ptr) => self.set_fault_action(action),
+            rt_sigaction(signal: i32, action: Ptr) => self.set_signal_action(signal, action),
             signalfd(fd: Fd, mask: Ptr, mask_bytes: u64) => self.signalfd(fd, mask, mask_bytes, NO_FLAGS),
             signalfd4(fd: Fd, mask: Ptr, mask_bytes: u64, flags: i32) => self.signalfd(fd, mask, mask_bytes, flags),
             pause() => self.suspend(NULL).await,
@@ -395,10 +403,7 @@ impl Thread {
             // Older kernels lack these calls, so libraries use others instead.
             clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()
             | mbind() => self.refuse_with_fallback(call.number.name()),
-            copy_file_range() | io_uring_setup() | io_pgetevents() | pidfd_open() | inotify_init() | inotify_init1()
-            | sched_getattr() | sched_setattr() | perf_event_open() | mincore() =>
-                self.refuse(call.number.name(), Errno::ENOSYS),
-            _ => Err(unsupported(format!("the system call `{}`", call.number.name()))),
+            _ => self.refuse(call.number.name(), Errno::ENOSYS),
         })
     }
 }

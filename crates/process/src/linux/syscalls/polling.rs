@@ -7,7 +7,7 @@ use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::futex::Futex;
 use crate::linux::readiness::{READABLE, WRITABLE};
-use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
+use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::tracee::Tracee;
 use nix::errno::Errno;
 use nix::libc;
@@ -287,7 +287,7 @@ impl Thread {
                 let deadline = self.read_deadline(timeout, clock_id)?;
                 self.wait_on_futex(futex, value, deadline).await
             }
-            _ => Err(unsupported(format!("futex operation {operation}"))),
+            _ => self.refuse(&format!("futex operation {operation}"), Errno::ENOSYS),
         }
     }
 

@@ -7,24 +7,15 @@ use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
 use crate::linux::injector::Arg::{Bytes, Int};
 use crate::linux::injector::Injector;
 use crate::linux::process::Process;
-use crate::linux::thread::{SyscallError, Thread, Wait, unsupported, yield_now};
-use crate::linux::tracee::{SIGNAL_SET_BYTES, Tracee, signal_bit};
+use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
+use crate::linux::thread_status::signal_bit;
+use crate::linux::tracee::{SIGNAL_SET_BYTES, Tracee};
 use nix::errno::Errno;
 use nix::libc;
 use syscalls::Sysno;
 
 /// A `struct rusage` that reports no usage, because the real figures vary.
-const NO_USAGE: [u64; 18] = [0; 18];
-
-/// A call that waits for a child, after the kernel has executed it without blocking.
-struct ChildPoll {
-    result: u64,
-    has_child: bool,
-    /// The options that the program has passed.
-    options: i32,
-    /// The address for the `struct rusage`, or 0.
-    usage: Ptr,
-}
+pub(super) const NO_USAGE: [u64; 18] = [0; 18];
 
 impl Thread {
     /// Starts the task of a thread or process that this thread has created.
@@ -94,52 +85,6 @@ impl Thread {
         Ok(Outcome::ThreadExited)
     }
 
-    /// Handles `wait4` and `waitid`. The kernel executes them without blocking, and the thread repeats them whenever a
-    /// process has ended.
-    pub(super) async fn wait_for_child(&mut self, call: Call) -> SyscallResult {
-        decode!(call, _pid: i32, _status: Ptr, wait4_options: i32, wait4_usage: Ptr);
-        let exits = self.machine.exit_count.get();
-
-        // Servers poll for children often. If no process has ended since the last poll, there is no result to adjust,
-        // so the kernel can answer without stopping the thread a second time.
-        let is_plain_poll = call.number == Sysno::wait4 && wait4_options & libc::WNOHANG != 0 && wait4_usage == 0;
-        if is_plain_poll {
-            if self.seen_exits == exits {
-                return Ok(Outcome::Passthrough);
-            }
-            self.seen_exits = exits;
-        }
-
-        let poll = self.poll_children(call)?;
-        if poll.has_child || poll.options & libc::WNOHANG != 0 {
-            // The tasks of a child that has ended keep its files open until they run.
-            yield_now().await;
-            self.tracee.write_optional(poll.usage, NO_USAGE)?;
-            return Ok(Outcome::Return(poll.result));
-        }
-
-        // Each exit is also a process event, which wakes all blocked threads.
-        let machine = self.machine.clone();
-        let has_new_exit = |_: &_| (machine.exit_count.get() > exits).then_some(());
-        self.block(Wait::restartable(None), has_new_exit).await?;
-        Ok(Outcome::Retry)
-    }
-
-    fn poll_children(&self, call: Call) -> Result<ChildPoll, SyscallError> {
-        const PID_OFFSET_IN_SIGINFO: u64 = 16;
-        match_call!(call, {
-            wait4(pid: i32, status: Ptr, options: i32, usage: Ptr) => {
-                let child = self.execute(Sysno::wait4, &[pid as u64, status, (options | libc::WNOHANG) as u64])?;
-                Ok(ChildPoll { result: child, has_child: child != 0, options, usage })
-            },
-            waitid(id_type: i32, id: i32, info: Ptr, options: i32, usage: Ptr) => {
-                self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | libc::WNOHANG) as u64])?;
-                let child = self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)?;
-                Ok(ChildPoll { result: 0, has_child: child != 0, options, usage })
-            },
-        })
-    }
-
     pub(super) fn send_signal(&self, call: Call, signal: i32) -> SyscallResult {
         let result = self.execute_call(call)?;
         self.machine.on_signal_sent(signal);
@@ -176,10 +121,15 @@ impl Thread {
         }
     }
 
-    /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV`.
-    pub(super) fn set_fault_action(&self, action: Ptr) -> SyscallResult {
-        if let Some(action) = self.tracee.read_optional(action)? {
-            self.process.fault_action.set(Some(action));
+    /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV` and `SIGCHLD`.
+    pub(super) fn set_signal_action(&self, signal: i32, action: Ptr) -> SyscallResult {
+        match self.tracee.read_optional::<[u64; 4]>(action)? {
+            Some([_, flags, ..]) if signal == libc::SIGCHLD => self
+                .process
+                .ignores_child_stops
+                .set(flags & libc::SA_NOCLDSTOP as u64 != 0),
+            Some(action) => self.process.fault_action.set(Some(action)),
+            None => {}
         }
         Ok(Outcome::Passthrough)
     }

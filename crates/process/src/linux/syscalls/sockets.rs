@@ -1,12 +1,12 @@
 //! Sockets, apart from reading and writing.
 
-use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
-use crate::linux::descriptor::{Object, OpenFile, PassedFile, encode_address};
+use super::{Call, Fd, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use crate::linux::descriptor::{Object, OpenFile, PassedFile};
 use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
+use crate::linux::socket_address::{self, Family};
 use crate::linux::socket_options::{self, OptionKey};
 use crate::linux::tcp::TcpSocket;
-use crate::linux::thread::{SyscallError, Thread, unsupported};
-use crate::linux::udp::UdpSocket;
+use crate::linux::thread::{SyscallError, Thread};
 use crate::linux::unix::{self, UnixSocket};
 use nix::errno::Errno;
 use nix::libc;
@@ -22,14 +22,6 @@ const TYPE_MASK: i32 = 0xf;
 const MAX_OPTION_BYTES: usize = 256;
 
 impl Thread {
-    pub(super) fn read_address(&self, address: Ptr) -> Result<SocketAddr, Errno> {
-        let [family_low, family_high, port_high, port_low, ip @ ..] = self.tracee.read::<[u8; 8]>(address)?;
-        if i32::from(u16::from_le_bytes([family_low, family_high])) != libc::AF_INET {
-            return Err(Errno::EAFNOSUPPORT);
-        }
-        Ok((ip, u16::from_be_bytes([port_high, port_low])).into())
-    }
-
     /// Writes as much of `value` as fits in a buffer, and its length to `length_address`. Does nothing if `address` is
     /// null.
     pub(super) fn write_sized(&self, address: Ptr, length_address: Ptr, value: &[u8]) -> Result<(), Errno> {
@@ -50,8 +42,10 @@ impl Thread {
 
     pub(super) fn socket(&self, family: i32, flags: i32, protocol: i32) -> SyscallResult {
         let object = match (family, flags & TYPE_MASK, protocol) {
-            (libc::AF_INET, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Object::Tcp(Rc::default()),
-            (libc::AF_INET, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Object::Udp(RefCell::default()),
+            (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Object::Tcp(Rc::default()),
+            (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
+                Object::Udp(RefCell::default())
+            }
             (libc::AF_UNIX, socket_type, _) => {
                 Object::Unix(UnixSocket::new(socket_type, self.process.leader.sandbox_id()?))
             }
@@ -60,12 +54,18 @@ impl Thread {
                 socket.set_address(netlink_address(NETLINK_PORT));
                 Object::Netlink(socket)
             }
-            // Programs expect these errors from a kernel without IPv6, or without a protocol such as MPTCP.
-            (libc::AF_INET6, ..) => return Err(Errno::EAFNOSUPPORT.into()),
-            (libc::AF_INET, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
+            // Programs expect this error from a kernel without a protocol such as MPTCP.
+            (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
+            // Tools such as `ss` then read the tables in `/proc/net`.
+            (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG) => return Err(Errno::EPROTONOSUPPORT.into()),
             _ => return self.refuse("socket", Errno::EAFNOSUPPORT),
         };
-        self.open_object(object, flags)
+
+        let file = self.machine.open(object, flags);
+        if family == libc::AF_INET6 {
+            file.family.set(Family::Ipv6);
+        }
+        self.return_file(file, flags)
     }
 
     pub(super) fn socketpair(&self, flags: i32, array: Ptr) -> SyscallResult {
@@ -82,8 +82,7 @@ impl Thread {
 
         match_call!(call, {
             bind(fd: Fd, name: Ptr, length: u32) => match &file.object {
-                Object::Tcp(socket) => socket.bind(self.read_address(name)?)?,
-                Object::Udp(socket) => self.bind_udp(&file, self.read_address(name)?, socket)?,
+                Object::Tcp(_) | Object::Udp(_) => self.bind_ip(&file, name)?,
                 Object::Unix(socket) => socket.set_address(self.bind_unix(&file, fd, name, length)?),
                 // A netlink socket binds to subscribe to changes of the interfaces, which never change.
                 _ => {}
@@ -99,38 +98,9 @@ impl Thread {
                 _ => return Err(Errno::ENOTCONN.into()),
             },
             getsockname(_fd: Fd, name: Ptr, length: Ptr) | getpeername(_fd: Fd, name: Ptr, length: Ptr) =>
-                self.write_sized(name, length, &socket_name(call.number, &file.object)?)?,
+                self.write_sized(name, length, &socket_name(call.number, &file)?)?,
         });
         SUCCESS
-    }
-
-    /// Binds a UDP socket. A simulated port has one such socket, so a conflict that Linux would allow is a limit.
-    fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
-        let result = socket.borrow_mut().bind(address);
-
-        let is_set = |name| {
-            file.option((libc::SOL_SOCKET, name))
-                .is_some_and(|value| value.starts_with(&[1]))
-        };
-        let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
-        if result == Err(Errno::EADDRINUSE) && (is_shared || self.has_udp_port_on_other_interface(address)) {
-            return Err(unsupported(
-                "several UDP sockets on one port; bind a single one to 0.0.0.0 instead",
-            ));
-        }
-        Ok(result?)
-    }
-
-    /// Returns `true` if the process has bound the port of `address` on another interface, and neither is a wildcard.
-    fn has_udp_port_on_other_interface(&self, address: SocketAddr) -> bool {
-        self.process.descriptors.borrow().keys().any(|fd| {
-            let other = match self.process.file(*fd).as_deref().map(|file| &file.object) {
-                Some(Object::Udp(socket)) => socket.borrow().local_address(),
-                _ => return false,
-            };
-            let has_wildcard = other.ip().is_unspecified() || address.ip().is_unspecified();
-            other.port() == address.port() && other != address && !has_wildcard
-        })
     }
 
     /// Handles setsockopt(2): validates the option, applies it to the socket, and stores its value for `getsockopt`.
@@ -146,6 +116,7 @@ impl Thread {
             // These options would merge or split datagrams. Programs probe for them.
             (libc::SOL_UDP, _) => return Err(Errno::ENOPROTOOPT.into()),
             (libc::SOL_TCP | libc::SOL_IP, Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
+            (libc::SOL_IPV6, _) if file.family.get() == Family::Ipv4 => return Err(Errno::ENOPROTOOPT.into()),
             _ => {}
         }
 
@@ -157,8 +128,7 @@ impl Thread {
         };
         let is_implemented = socket_options::set(&mut options, key, integers)?;
         if !is_implemented {
-            let description = format!("setsockopt of option {name} at level {level}");
-            return self.refuse(&description, Errno::ENOPROTOOPT);
+            return self.refuse(&socket_options::feature_name(key), Errno::ENOPROTOOPT);
         }
 
         Self::apply_option(&file.object, key, integers, options);
@@ -223,8 +193,11 @@ impl Thread {
     pub(super) async fn connect(&mut self, fd: Fd, address: Ptr, length: u32) -> SyscallResult {
         let file = self.socket_file(fd)?;
         match &file.object {
-            Object::Tcp(socket) => self.connect_tcp(&file, socket, self.read_address(address)?).await?,
-            Object::Udp(socket) => socket.borrow_mut().connect(self.read_address(address)?)?,
+            Object::Tcp(socket) => {
+                self.connect_tcp(&file, socket, self.read_destination(&file, address)?)
+                    .await?
+            }
+            Object::Udp(socket) => self.connect_udp(&file, socket, address)?,
             Object::Unix(socket) => {
                 let target = self.find_unix_socket(fd, address, length)?;
                 self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await?;
@@ -267,7 +240,8 @@ impl Thread {
         let attempt = || match &file.object {
             Object::Tcp(listener) => {
                 let (socket, peer) = listener.accept()?;
-                Ok((encode_address(peer), Object::Tcp(socket)))
+                let peer = file.family.get().endpoint(peer);
+                Ok((socket_address::encode(peer), Object::Tcp(socket)))
             }
             Object::Unix(listener) => {
                 let socket = listener.accept()?;
@@ -279,15 +253,13 @@ impl Thread {
         let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, no_message_flags, attempt).await?;
 
         self.write_sized(address, length, &peer)?;
-        let outcome = self.open_object(object, flags)?;
+        let accepted = self.machine.open(object, flags);
+        let outcome = self.return_file(accepted.clone(), flags)?;
 
-        if let Object::Tcp(_) = file.object
-            && let Outcome::Return(accepted_fd) = outcome
-        {
-            // A connection inherits the options of its listener.
-            if let Some(accepted) = self.process.file(accepted_fd as Fd) {
-                accepted.options.replace(file.options.borrow().clone());
-            }
+        if let Object::Tcp(_) = file.object {
+            // A connection inherits the family and the options of its listener.
+            accepted.family.set(file.family.get());
+            accepted.options.replace(file.options.borrow().clone());
             self.machine.host.record(schism_trace::EventKind::Accept);
         }
         Ok(outcome)
@@ -303,15 +275,12 @@ fn leading_integers(value: &[u8]) -> [i32; 2] {
 }
 
 /// Returns the `sockaddr` that getsockname(2) or getpeername(2) reports.
-fn socket_name(syscall: Sysno, object: &Object) -> Result<Vec<u8>, Errno> {
-    Ok(match (syscall, object) {
-        (Sysno::getsockname, Object::Tcp(socket)) => encode_address(socket.local_address()),
-        (Sysno::getsockname, Object::Udp(socket)) => encode_address(socket.borrow().local_address()),
+fn socket_name(syscall: Sysno, file: &OpenFile) -> Result<Vec<u8>, Errno> {
+    Ok(match (syscall, &file.object) {
         (Sysno::getsockname, Object::Unix(socket) | Object::Netlink(socket)) => socket.address(),
-        (Sysno::getpeername, Object::Tcp(socket)) => encode_address(socket.peer_address()?),
-        (Sysno::getpeername, Object::Udp(socket)) => encode_address(socket.borrow().peer_address()?),
-        (Sysno::getpeername, Object::Unix(socket)) => socket.peer_address()?,
-        _ => return Err(Errno::ENOTCONN),
+        (Sysno::getsockname, _) => socket_address::encode(file.local_address()?),
+        (_, Object::Unix(socket)) => socket.peer_address()?,
+        _ => socket_address::encode(file.peer_address()?),
     })
 }
 
@@ -337,7 +306,7 @@ fn describe_at_socket_level(file: &OpenFile, name: i32) -> Option<i32> {
         (libc::SO_TYPE, _) => libc::SOCK_DGRAM,
         (libc::SO_DOMAIN, Object::Unix(_)) => libc::AF_UNIX,
         (libc::SO_DOMAIN, Object::Netlink(_)) => libc::AF_NETLINK,
-        (libc::SO_DOMAIN, _) => libc::AF_INET,
+        (libc::SO_DOMAIN, _) => file.family.get().domain(),
         (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
         (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
         (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.is_listening().into(),

@@ -4,7 +4,7 @@ use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, mat
 use crate::linux::clock::{Deadline, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
-use crate::linux::thread::{Thread, Wait, unsupported, yield_now};
+use crate::linux::thread::{Thread, Wait, yield_now};
 use crate::linux::tracee::{MAX_SIGNAL, Tracee};
 use nix::errno::Errno;
 use nix::libc;
@@ -314,7 +314,7 @@ impl Thread {
     pub(super) fn interval_timer(&self, which: i32, new: Option<Ptr>, old: Ptr) -> SyscallResult {
         let previous = self.timer_setting(&self.process.alarm.borrow());
         if which != libc::ITIMER_REAL {
-            return Err(unsupported("timers that measure CPU time"));
+            return self.refuse("setitimer for CPU time", Errno::EINVAL);
         }
 
         if let Some(new) = new {

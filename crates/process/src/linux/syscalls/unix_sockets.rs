@@ -16,7 +16,7 @@ use std::rc::{Rc, Weak};
 use syscalls::Sysno;
 
 /// The size of `struct cmsghdr`.
-const CONTROL_HEADER_BYTES: u64 = 16;
+pub(super) const CONTROL_HEADER_BYTES: u64 = 16;
 /// The largest number of descriptors in a message (`SCM_MAX_FD`).
 const MAX_PASSED_FILES: usize = 253;
 /// The size of the field that begins a `sockaddr_un`.

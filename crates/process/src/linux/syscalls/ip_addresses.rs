@@ -1,0 +1,116 @@
+//! The local addresses and the destinations that programs give to TCP and UDP sockets.
+
+use super::Ptr;
+use crate::linux::descriptor::{Object, OpenFile};
+use crate::linux::socket_address::{self, Family, to_ipv4};
+use crate::linux::socket_options::MULTICAST;
+use crate::linux::thread::{SyscallError, Thread, unsupported};
+use crate::linux::udp::UdpSocket;
+use nix::errno::Errno;
+use nix::libc;
+use std::cell::RefCell;
+use std::net::{Ipv4Addr, SocketAddr};
+
+/// The name in the list of refused calls.
+const IPV6_ADDRESS: &str = "IPv6 addresses other than [::] (use IPv4)";
+
+fn is_ipv6_only(file: &OpenFile) -> bool {
+    file.is_enabled((libc::SOL_IPV6, libc::IPV6_V6ONLY))
+}
+
+impl Thread {
+    /// Reads the `sockaddr` to which `file` connects or sends, and returns its address on the simulated network.
+    pub(super) fn read_destination(&self, file: &OpenFile, name: Ptr) -> Result<SocketAddr, SyscallError> {
+        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+        let ip = requested.ip().to_canonical();
+        if ip.is_multicast() || ip == Ipv4Addr::BROADCAST {
+            return self.refuse(MULTICAST, Errno::ENETUNREACH);
+        }
+
+        match to_ipv4(requested) {
+            Some(_) if is_ipv6_only(file) => Err(Errno::ENETUNREACH.into()),
+            Some(address) => Ok(address),
+            None => self.refuse(IPV6_ADDRESS, Errno::ENETUNREACH),
+        }
+    }
+
+    pub(super) fn connect_udp(
+        &self,
+        file: &OpenFile,
+        socket: &RefCell<UdpSocket>,
+        name: Ptr,
+    ) -> Result<(), SyscallError> {
+        // Resolvers connect a UDP socket to find out whether there is a route, so they expect this error.
+        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+        if requested.ip().to_canonical().is_ipv6() {
+            return Err(Errno::ENETUNREACH.into());
+        }
+
+        let peer = self.read_destination(file, name)?;
+        Ok(socket.borrow_mut().connect(peer)?)
+    }
+
+    /// Binds a TCP or UDP socket to the `sockaddr` at `name`.
+    pub(super) fn bind_ip(&self, file: &OpenFile, name: Ptr) -> Result<(), SyscallError> {
+        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+        if requested.ip().to_canonical().is_multicast() {
+            return self.refuse(MULTICAST, Errno::EADDRNOTAVAIL);
+        }
+
+        match to_ipv4(requested) {
+            Some(_) if is_ipv6_only(file) => self.bind_ipv6_only(file, requested),
+            Some(address) => self.bind_ipv4(file, address),
+            // Go and gRPC bind to `[::1]:0` to find out whether there is IPv6, so they expect this error.
+            None if requested.port() == 0 => Err(Errno::EADDRNOTAVAIL.into()),
+            None => self.refuse(IPV6_ADDRESS, Errno::EADDRNOTAVAIL),
+        }
+    }
+
+    fn bind_ipv6_only(&self, file: &OpenFile, address: SocketAddr) -> Result<(), SyscallError> {
+        if !address.ip().is_unspecified() {
+            return Err(Errno::EINVAL.into());
+        }
+        self.bind_ipv4(file, (Ipv4Addr::LOCALHOST, 0).into())?;
+
+        let port = match address.port() {
+            0 => file.local_address()?.port(),
+            port => port,
+        };
+        file.family.set(Family::Ipv6Only { port });
+        Ok(())
+    }
+
+    fn bind_ipv4(&self, file: &OpenFile, address: SocketAddr) -> Result<(), SyscallError> {
+        match &file.object {
+            Object::Tcp(socket) => Ok(socket.bind(address)?),
+            Object::Udp(socket) => self.bind_udp(file, address, socket),
+            _ => Err(Errno::ENOTSOCK.into()),
+        }
+    }
+
+    /// Binds a UDP socket. A simulated port has one such socket, so a conflict that Linux would allow is a limit.
+    fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
+        let result = socket.borrow_mut().bind(address);
+
+        let is_set = |name| file.is_enabled((libc::SOL_SOCKET, name));
+        let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
+        if result == Err(Errno::EADDRINUSE) && (is_shared || self.has_udp_port_on_other_interface(address)) {
+            return Err(unsupported(
+                "several UDP sockets on one port; bind a single one to 0.0.0.0 instead",
+            ));
+        }
+        Ok(result?)
+    }
+
+    /// Returns `true` if the process has bound the port of `address` on another interface, and neither is a wildcard.
+    fn has_udp_port_on_other_interface(&self, address: SocketAddr) -> bool {
+        self.process.descriptors.borrow().keys().any(|fd| {
+            let other = match self.process.file(*fd).as_deref().map(|file| &file.object) {
+                Some(Object::Udp(socket)) => socket.borrow().local_address(),
+                _ => return false,
+            };
+            let has_wildcard = other.ip().is_unspecified() || address.ip().is_unspecified();
+            other.port() == address.port() && other != address && !has_wildcard
+        })
+    }
+}
