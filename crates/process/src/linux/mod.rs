@@ -12,7 +12,7 @@
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
 //!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
-//! * `spin`: finds the cycle of a thread that spins. `instruction` tells which memory it accesses.
+//! * `spin`: finds the cycle of a thread that spins.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `thread_status` reads `/proc`. `watchdog` interrupts threads that do not stop.
 //! * `raw`: all unsafe code.
@@ -31,7 +31,6 @@ mod incoming;
 mod injector;
 mod inotify;
 mod input_files;
-mod instruction;
 mod interfaces;
 mod machine;
 mod proc_files;

@@ -176,14 +176,14 @@ impl Thread {
     async fn spin(&self, mut cycle: Cycle) -> Result<(), ProcessError> {
         self.log(format_args!("spins in a cycle of {} instructions", cycle.length));
 
-        let mut position = self.machine.random_below(cycle.length);
+        let mut steps = self.machine.random_below(cycle.length);
         loop {
-            self.with_disk(|| cycle.move_to(position))?;
+            self.with_disk(|| cycle.advance(steps))?;
             self.machine.host.sleep(Duration::from_millis(1)).await;
             if self.may_have_signal() || self.with_disk(|| cycle.may_have_ended()) {
                 return Ok(());
             }
-            position += self.machine.random_below(SPIN_STEPS_PER_MS);
+            steps = self.machine.random_below(SPIN_STEPS_PER_MS);
         }
     }
 

@@ -8,6 +8,9 @@ import termios
 import time
 from socket import (
     AF_INET6,
+    AI_PASSIVE,
+    IPPROTO_IPV6,
+    IPV6_RECVPKTINFO,
     MSG_DONTWAIT,
     MSG_OOB,
     MSG_WAITALL,
@@ -30,6 +33,7 @@ from socket import (
     TCP_USER_TIMEOUT,
     create_connection,
     create_server,
+    getaddrinfo,
     socket,
 )
 
@@ -392,8 +396,47 @@ def receive_low_water_mark():
 
 
 @probe()
-def ipv6():
-    return attempt(socket, AF_INET6)
+def ipv6_loopback():
+    return attempt(socket(AF_INET6).bind, ("::1", PORT))
+
+
+@probe()
+def wildcard_addresses():
+    return sorted({address[0] for *_, address in getaddrinfo(None, PORT, flags=AI_PASSIVE)})
+
+
+@probe(peer=lambda: connect(n1_is_client=False))
+def dual_stack_listener():
+    server = create_server(("::", PORT), family=AF_INET6, dualstack_ipv6=True)
+    connection, peer = server.accept()
+    return server.getsockname()[0], connection.getsockname()[0], peer[0], attempt(listen)
+
+
+@probe(peer=connect)
+def dual_stack_client():
+    client = socket(AF_INET6)
+    at(0.4)
+    client.connect((f"::ffff:{PEER[0]}", PORT))
+    return client.getsockname()[0], *client.getpeername()
+
+
+@probe()
+def dual_stack_datagram():
+    server, client = socket(AF_INET6, SOCK_DGRAM), socket(type=SOCK_DGRAM)
+    server.setsockopt(IPPROTO_IPV6, IPV6_RECVPKTINFO, 1)
+    server.bind(("::", PORT))
+    client.sendto(b"x", ("127.0.0.1", PORT))
+
+    _, [(level, kind, info)], _, sender = server.recvmsg(9, 64)
+    server.sendto(b"y", sender)
+    return sender[0], level, kind, info.hex(), client.recv(9)
+
+
+@probe()
+def ipv6_only_listener():
+    server = create_server(("::", PORT), family=AF_INET6)
+    over_ipv4 = attempt(create_connection, ("127.0.0.1", PORT))
+    return *server.getsockname()[:2], over_ipv4, attempt(listen), events(server)
 
 
 @probe(variants={"recv": receive, "send": send})

@@ -252,9 +252,66 @@ def process_cpu_time():
     return os.times().user > 0
 
 
+IN_MODIFY, IN_CLOSE_WRITE, IN_MOVE, IN_CREATE, IN_DELETE = 0x2, 0x8, 0xC0, 0x100, 0x200
+
+
+def read_watch_events(fd):
+    """Returns the mask, the cookie and the name of each queued event of inotify."""
+    data, result = os.read(fd, 4096), []
+    while data:
+        _, mask, cookie, length = struct.unpack_from("iIII", data)
+        result.append((mask, cookie, data[16 : 16 + length].rstrip(b"\0").decode()))
+        data = data[16 + length :]
+    return result
+
+
 @probe()
 def inotify():
-    return attempt(lambda: checked(LIBC.inotify_init()))
+    fd = checked(LIBC.inotify_init1(os.O_NONBLOCK))
+    watch = checked(LIBC.inotify_add_watch(fd, b".", IN_MODIFY | IN_CLOSE_WRITE | IN_MOVE | IN_CREATE | IN_DELETE))
+    before = attempt(os.read, fd, 4096)
+
+    os.close(write(create("old")))
+    os.rename("old", "new")
+    os.unlink("new")
+    checked(LIBC.inotify_rm_watch(fd, watch))
+
+    with_short_buffer = attempt(os.read, fd, 4)
+    queued = read_watch_events(fd)
+    moved_from, moved_to = (cookie for _, cookie, _ in queued if cookie)
+    return before, with_short_buffer, [f"{mask:x}:{name}" for mask, _, name in queued], moved_from == moved_to
+
+
+def wait_with_epoll(fd):
+    poller = select.epoll()
+    poller.register(fd, select.EPOLLIN | select.EPOLLET)
+    poller.poll()
+
+
+# The fault puts the directory on a disk.
+@probe(POWER_LOSS, variants={"read": lambda _: None, "epoll": wait_with_epoll})
+def inotify_wakes(wait):
+    fd = checked(LIBC.inotify_init())
+    checked(LIBC.inotify_add_watch(fd, b".", IN_CREATE))
+    threading.Timer(0.2, os.mkdir, ["directory"]).start()
+    wait(fd)
+    return [name for _, _, name in read_watch_events(fd)]
+
+
+@probe(variants={"unassigned": lambda: checked(LIBC.syscall(400)), "mkfifo": lambda: os.mkfifo("pipe")})
+def unknown_call(call):
+    return attempt(call)
+
+
+@probe(variants={"after-sleep": lambda: time.sleep(0.01), "after-lookup": lambda: os.stat("/usr")})
+def delay_calibration(prepare):
+    def duration_ns(count):
+        start = time.monotonic_ns()
+        sum(range(count))
+        return time.monotonic_ns() - start
+
+    prepare()
+    return any(duration_ns(2**power) > 5000 for power in range(22))
 
 
 def submit_writes(fd, flags=0, event_fd=None):
@@ -335,6 +392,22 @@ def socket_tables():
     return rows("tcp"), rows("udp")
 
 
+@probe(variants={"tcp": socket.AF_INET, "tcp6": socket.AF_INET6})
+def socket_inode(family):
+    fd = keep(socket.create_server(("", 4444), family=family)).fileno()
+    (row,) = open("/proc/net/tcp" if family == socket.AF_INET else "/proc/net/tcp6").readlines()[1:]
+    _, address, *_, inode = row.split()[:10]
+
+    link = f"/proc/{os.getpid()}/fd/{fd}"
+    seen_by_other_process = subprocess.check_output(["readlink", link], text=True).strip()
+    return (
+        address,
+        seen_by_other_process == f"socket:[{inode}]",
+        os.fstat(fd).st_ino == os.stat(link).st_ino == int(inode),
+        os.fstat(keep(socket.socket()).fileno()).st_ino != int(inode),
+    )
+
+
 @probe(variants={"permanently": os.setuid, "temporarily": os.seteuid})
 def other_user(become):
     os.mkdir("home"), os.chown("home", 65534, 65533), os.chdir("home")
@@ -350,3 +423,32 @@ def stopped_process(script):
     script.startswith("sleep") and child.send_signal(signal.SIGSTOP)
     time.sleep(0.5)
     return child.poll(), child.send_signal(signal.SIGCONT) or child.wait()
+
+
+@probe(variants={"child": lambda child: child, "any": lambda _: -1, "group": lambda _: 0})
+def wait_for_stopped_child(select_child):
+    child = keep(subprocess.Popen(["sh", "-c", "sleep 0.2; kill -STOP $$; exec sleep 9"])).pid
+    waited_for, stopped = os.waitpid(select_child(child), os.WUNTRACED)
+    again, _ = os.waitpid(child, os.WUNTRACED | os.WNOHANG)
+
+    os.kill(child, signal.SIGCONT)
+    info = os.waitid(os.P_PID, child, os.WCONTINUED | os.WNOWAIT)
+    _, continued = os.waitpid(child, os.WCONTINUED)
+
+    os.kill(child, signal.SIGKILL)
+    return waited_for == info.si_pid == child, hex(stopped), again, info.si_code, info.si_status, hex(continued)
+
+
+@probe(variants={"default": 0, "SA_NOCLDSTOP": 1})
+def signal_for_stopped_child(flags):
+    sa_siginfo, codes = 4, []
+    handler_type = ctypes.CFUNCTYPE(None, ctypes.c_int, ctypes.POINTER(ctypes.c_int))
+    handler = keep(handler_type(lambda _, info: codes.append(str(info[2]))))
+    action = struct.pack("P128xi12x", ctypes.cast(handler, ctypes.c_void_p).value, flags | sa_siginfo)
+    checked(LIBC.sigaction(signal.SIGCHLD, action, None))
+
+    child = subprocess.Popen(["sleep", "9"])
+    for number in signal.SIGSTOP, signal.SIGCONT, signal.SIGKILL:
+        LIBC.kill(child.pid, number)
+        time.sleep(0.2)
+    return codes

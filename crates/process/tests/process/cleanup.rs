@@ -57,7 +57,7 @@ fn run_repeatedly(program: &str) {
         let run = |args: &[&str]| Run::varied_by_seed(args, seed);
         match seed % 3 {
             0 => assert_eq!(run(&["sh", "-c", "sleep 99 > file & echo done"]).output(), "done\n"),
-            1 => assert!(run(&[program, "syscall"]).try_output().is_err()),
+            1 => assert!(run(&[program, "stop"]).try_output().is_err()),
             _ => {
                 let panicking = || {
                     Run {

@@ -199,3 +199,29 @@ path = os.readlink('/proc/self/exe', dir_fd=os.open('/', os.O_RDONLY))
 print(len(path), os.path.realpath(path) == os.path.realpath('/proc/self/exe'))";
     assert_eq!(Run::new(&["python3", "-ISc", script]).output(), "127 True\n");
 }
+
+#[test]
+fn inotify_reveals_nothing_about_the_machine() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    // `on_line` creates a file in the machine's directory when the script prints its path.
+    let script = "import ctypes, os, struct, sys, time
+libc, IN_MOVED_TO, IN_CREATE = ctypes.CDLL(None), 0x80, 0x100
+fd = libc.inotify_init()
+for path in sys.argv[1], '.':
+    libc.inotify_add_watch(fd, path.encode(), IN_MOVED_TO | IN_CREATE)
+print(sys.argv[1])
+time.sleep(1)
+os.rename('config', 'renamed')
+print('watch %d, mask %x, cookie %d' % struct.unpack_from('iII', os.read(fd, 99)))";
+    let run = Run {
+        on_line: |_, line| {
+            if line.starts_with('/') {
+                std::fs::write(format!("{line}/unrelated"), "").unwrap();
+            }
+        },
+        ..Run::new(&["python3", "-ISuc", script, dir.path().to_str().unwrap()])
+    };
+
+    let output = run.output();
+    assert!(output.ends_with("watch 2, mask 80, cookie 1\n"), "{output}");
+}

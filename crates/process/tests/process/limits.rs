@@ -26,7 +26,6 @@ fn assert_aborts_with(run: &Run, expected: AbortCause, reason: &str) {
 #[test]
 fn unsupported_features_are_named() {
     let program = Executable::compile("limits.c", &[]);
-    assert_aborts(&Run::new(&[&program.path(), "syscall"]), "the system call `kcmp`");
     assert_aborts(&Run::new(&[&program.path(), "stop"]), "job control");
     assert_aborts_with(
         &Run::new(&["missing-program"]),
@@ -53,10 +52,10 @@ for udp, host in zip(sockets, ['n1', {second}]):
 }
 
 #[test]
-fn spinning_thread_is_detected() {
+fn spin_that_counts_its_attempts_has_no_verdict() {
     assert_aborts(
-        &Run::new(&[&Executable::compile("limits.c", &[]).path(), "spin"]),
-        "ran for 10 s without waiting",
+        &Run::new(&[&Executable::compile("limits.c", &[]).path(), "count"]),
+        "cannot be preempted deterministically",
     );
 }
 

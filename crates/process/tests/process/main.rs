@@ -8,3 +8,4 @@ mod environment;
 mod faults;
 mod limits;
 mod simulation;
+mod spinning;

@@ -1,30 +1,87 @@
-//! Finds the memory that the next instruction of a thread accesses.
+//! Finds the memory and the flags that the next instruction of a thread accesses.
 
-use super::raw::PAGE_BYTES;
-use super::tracee::Tracee;
+use crate::linux::raw::PAGE_BYTES;
+use crate::linux::tracee::Tracee;
 use iced_x86::{
-    Decoder, DecoderOptions, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpKind, Register, UsedMemory,
+    Decoder, DecoderOptions, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpKind, Register, RflagsBits,
+    UsedMemory,
 };
 use nix::libc::user_regs_struct;
 use std::ops::Range;
 
 const MAX_INSTRUCTION_BYTES: usize = 15;
 
-/// Returns the addresses that the next instruction reads or writes, including its own.
-///
-/// Returns `None` if they are unknown, or if the instruction must not be single-stepped.
-pub(super) fn accessed_memory(tracee: Tracee, registers: &user_regs_struct) -> Option<Vec<Range<u64>>> {
-    let instruction = decode(tracee, registers.rip)?;
-    if enters_kernel(&instruction) || exposes_trap_flag(&instruction) || indexes_bit_string(&instruction) {
-        return None;
-    }
+/// The size of an aligned word, which is the unit in which memory is compared.
+pub(super) const WORD_BYTES: usize = size_of::<u64>();
 
-    let mut ranges = Vec::new();
-    ranges.push(instruction.ip()..instruction.next_ip());
-    for operand in InstructionInfoFactory::new().info(&instruction).used_memory() {
-        ranges.push(operand_range(&instruction, operand, registers)?);
+/// What one execution of an instruction accesses, apart from registers.
+pub(super) struct Accesses {
+    /// The addresses of the words that it reads or writes, including those of its own code.
+    pub words: Vec<u64>,
+    /// The word to which it adds a number, without copying that word anywhere.
+    pub incremented_word: Option<u64>,
+    /// Status flags, as bits of `rflags`.
+    pub read_flags: u64,
+    pub written_flags: u64,
+}
+
+impl Accesses {
+    /// Returns `None` if the accesses are unknown, or if the instruction must not be single-stepped.
+    pub(super) fn of_next_instruction(tracee: Tracee, registers: &user_regs_struct) -> Option<Accesses> {
+        let instruction = decode(tracee, registers.rip)?;
+        if enters_kernel(&instruction) || exposes_trap_flag(&instruction) || indexes_bit_string(&instruction) {
+            return None;
+        }
+
+        let mut words = Vec::new();
+        for operand in InstructionInfoFactory::new().info(&instruction).used_memory() {
+            words.extend(covering_words(operand_range(&instruction, operand, registers)?));
+        }
+        let incremented_word = match words[..] {
+            [word] if adds_to_word(&instruction) => Some(word),
+            _ => None,
+        };
+        words.extend(covering_words(instruction.ip()..instruction.next_ip()));
+
+        Some(Accesses {
+            words,
+            incremented_word,
+            read_flags: status_flags(instruction.rflags_read()),
+            written_flags: status_flags(instruction.rflags_modified()),
+        })
     }
-    Some(ranges)
+}
+
+/// The bits of `rflags` that hold the results of arithmetic.
+pub(super) const STATUS_FLAGS: u64 = 0b1000_1101_0101;
+
+/// Converts the decoder's set of flags to bits of [`STATUS_FLAGS`].
+fn status_flags(flags: u32) -> u64 {
+    let positions = [
+        (RflagsBits::CF, 0),
+        (RflagsBits::PF, 2),
+        (RflagsBits::AF, 4),
+        (RflagsBits::ZF, 6),
+        (RflagsBits::SF, 7),
+        (RflagsBits::OF, 11),
+    ];
+    positions
+        .iter()
+        .filter(|(flag, _)| flags & flag != 0)
+        .map(|(_, position)| 1 << position)
+        .sum()
+}
+
+fn covering_words(bytes: Range<u64>) -> impl Iterator<Item = u64> {
+    let first = bytes.start - bytes.start % WORD_BYTES as u64;
+    (first..bytes.end).step_by(WORD_BYTES)
+}
+
+fn adds_to_word(instruction: &Instruction) -> bool {
+    use Mnemonic::{Add, Dec, Inc, Sub};
+    matches!(instruction.mnemonic(), Add | Dec | Inc | Sub)
+        && instruction.op0_kind() == OpKind::Memory
+        && instruction.memory_size().size() == WORD_BYTES
 }
 
 fn decode(tracee: Tracee, address: u64) -> Option<Instruction> {
