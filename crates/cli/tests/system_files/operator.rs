@@ -248,13 +248,13 @@ fn program_that_cannot_start_gets_the_refused_calls() {
         &dir,
         "operator.py",
         "program, *arguments",
-        "import ctypes; sys.exit(-ctypes.CDLL(None).inotify_init())\n_",
+        "import ctypes; sys.exit(-ctypes.CDLL(None).semget(0, 0, 0))\n_",
     );
     assert_prints(
         &dir,
         RUN,
         exit::HARNESS,
-        "refused these system calls, which it does not implement: inotify_init",
+        "refused these system calls, which it does not implement: semget",
     );
 
     // Make it set an unimplemented socket option first. `SO_RCVLOWAT` is 18, and `SOL_SOCKET` is 1.

@@ -245,12 +245,12 @@ fn sweep_continues_after_a_seed_reaches_a_limit_of_the_simulator() {
     let dir = write_store("");
     edit(&dir, "short.toml", "nodes = 3", "nodes = 1");
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
-    // Named pipes are not simulated. Of the two seeds, only the first creates one.
+    // Job control is not simulated. Of the two seeds, only the first uses it.
     edit(
         &dir,
         "verdicts.py",
         "log.seek(0)",
-        "log.seek(0)\nif os.urandom(1)[0] % 2: os.mkfifo('/tmp/pipe')",
+        "log.seek(0)\nif os.urandom(1)[0] % 2: os.system('kill -TSTP $$')",
     );
 
     for (mode, code) in [("correct", 70), ("forgetful", 1)] {
