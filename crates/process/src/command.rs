@@ -4,13 +4,13 @@ use crate::fixed_paths::{FixedPaths, is_script, real_path};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The path of a host's data directory, as its programs see it. It is also their default working directory.
+/// The default path of a host's data directory, as its programs see it. It is also their default working directory.
 ///
 /// The directory outlives crashes, and the scenario's disk faults apply to it. Programs can write only to this directory
-/// and to `$TMPDIR`.
+/// and to [`TEMP_DIR`].
 pub const DATA_DIR: &str = "/dev/shm/data";
-/// The directory for temporary files, `$TMPDIR`. It is in memory, so disk faults do not affect it.
-pub const TEMP_DIR: &str = "/dev/shm/tmp";
+/// The directory for temporary files, `$TMPDIR`. Each host has its own, in memory, so disk faults do not affect it.
+pub const TEMP_DIR: &str = "/tmp";
 
 /// The file to which the Antithesis SDKs write their assertions.
 pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
@@ -26,7 +26,8 @@ pub struct Command {
     pub(crate) program: PathBuf,
     pub(crate) args: Vec<String>,
     env: BTreeMap<String, String>,
-    current_dir: PathBuf,
+    current_dir: Option<PathBuf>,
+    pub(crate) data_dir: PathBuf,
     pub(crate) project_dir: Option<PathBuf>,
     home_dir: Option<PathBuf>,
     files: BTreeMap<String, String>,
@@ -40,6 +41,7 @@ pub(crate) struct ResolvedCommand<'a> {
     /// The environment, as `NAME=value`.
     pub env: Vec<String>,
     pub current_dir: PathBuf,
+    pub data_dir: &'a Path,
     pub paths: FixedPaths,
     /// The real paths of the scripts and other files that the command line names.
     pub named_files: Vec<PathBuf>,
@@ -55,7 +57,8 @@ impl Command {
             program: program.into(),
             args: Vec::new(),
             env: BTreeMap::new(),
-            current_dir: DATA_DIR.into(),
+            current_dir: None,
+            data_dir: DATA_DIR.into(),
             project_dir: None,
             home_dir: None,
             files: BTreeMap::new(),
@@ -75,9 +78,16 @@ impl Command {
         self
     }
 
-    /// Sets the working directory, which must be an absolute path. The default is [`DATA_DIR`].
+    /// Sets the working directory, which must be an absolute path. The default is the data directory.
     pub fn current_dir(mut self, dir: impl Into<PathBuf>) -> Command {
-        self.current_dir = dir.into();
+        self.current_dir = Some(dir.into());
+        self
+    }
+
+    /// Makes the data directory appear at the absolute `path` instead of [`DATA_DIR`]. The path need not exist on the
+    /// machine, whose files there are hidden. All programs of a host must have the same path.
+    pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Command {
+        self.data_dir = path.into();
         self
     }
 
@@ -97,8 +107,9 @@ impl Command {
         }
     }
 
-    /// Creates a durable file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path
-    /// in [`TEMP_DIR`]. A file in the data directory is created only once for each disk, so a program may delete it.
+    /// Creates a durable file before the program starts, unless it exists. `name` is relative to the data directory, or
+    /// a path in [`TEMP_DIR`]. A file in the data directory is created only once for each disk, so a program may
+    /// delete it.
     pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Command {
         self.files.insert(name.into(), contents.into());
         self
@@ -126,17 +137,18 @@ impl Command {
 
         let home = match &self.home_dir {
             Some(dir) => paths.link("home", dir),
-            None => DATA_DIR.into(),
+            None => self.data_dir.clone(),
         };
-        let current_dir = match paths.in_project(&self.current_dir) {
-            Some(fixed) if self.current_dir != Path::new(DATA_DIR) => fixed,
-            _ => self.current_dir.clone(),
+        let current_dir = match &self.current_dir {
+            Some(dir) => paths.in_project(dir).unwrap_or_else(|| dir.clone()),
+            None => self.data_dir.clone(),
         };
 
         ResolvedCommand {
             args,
             env: self.environment(&home.to_string_lossy(), &location.search_path()),
             current_dir,
+            data_dir: &self.data_dir,
             paths,
             named_files,
             files: &self.files,
@@ -145,10 +157,11 @@ impl Command {
 
     /// Returns the real paths of the files that the arguments name, and of `program` if it is a script.
     fn named_files(&self, program: &Path) -> Vec<PathBuf> {
+        let current_dir = self.current_dir.as_ref().unwrap_or(&self.data_dir);
         let mut candidates: Vec<PathBuf> = self
             .args
             .iter()
-            .map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()))
+            .map(|arg| real_path(&current_dir.join(arg), self.project_dir.as_deref()))
             .collect();
         if is_script(program) {
             candidates.push(program.to_owned());

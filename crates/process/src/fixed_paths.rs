@@ -2,6 +2,7 @@
 //!
 //! A path can end up in a message, as in the response to Redis's `INFO`, or in the explanation of a violation.
 
+use schism_trace::rng;
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
@@ -35,6 +36,7 @@ impl ProgramLocation {
 }
 
 /// The paths that one command sees.
+#[derive(Default)]
 pub(crate) struct FixedPaths {
     /// The real path of [`PROJECT_DIR`].
     pub project_dir: Option<PathBuf>,
@@ -67,6 +69,24 @@ impl FixedPaths {
         let path = Path::new(FIXED_ROOT).join(name);
         self.links.push((path.clone(), target.to_owned()));
         path
+    }
+
+    /// Returns a path of at most `max_bytes` for the file at `path`, through a link to the highest possible ancestor.
+    /// Returns `path` if the name of the file is itself too long.
+    pub(crate) fn shorten(&mut self, path: &Path, max_bytes: usize) -> PathBuf {
+        let name = format!("{:016x}", rng::hash_bytes(0, path.as_os_str().as_encoded_bytes()));
+        let link = Path::new(FIXED_ROOT).join(&name);
+
+        let mut ancestor = PathBuf::new();
+        let mut remainder = path.components();
+        for component in path.parent().unwrap_or(path) {
+            ancestor.push(component);
+            remainder.next();
+            if link.join(&remainder).as_os_str().len() <= max_bytes {
+                return self.link(&name, &ancestor).join(remainder);
+            }
+        }
+        path.to_owned()
     }
 
     /// Chooses where `program`, which is the host's program number `index`, sees itself, and adds the links for that.

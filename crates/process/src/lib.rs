@@ -28,6 +28,8 @@ mod exit_description;
 mod fixed_paths;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod linux;
+#[cfg(target_os = "linux")]
+mod mount_point;
 mod output;
 mod pipe;
 mod placeholders;
@@ -41,6 +43,8 @@ pub use error::ProcessError;
 pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
 pub use fixed_paths::PROJECT_DIR;
 pub use linux::CpuPin;
+#[cfg(target_os = "linux")]
+pub use mount_point::{MountNamespace, MountPoint};
 pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{PlaceholderError, Placeholders};

@@ -1,13 +1,14 @@
 //! Starts commands.
 
 use crate::child::{ChildEnds, SignalSender};
-use crate::error::abort_run;
+use crate::error::{abort_run, cannot};
 use crate::exit_description::file_name;
 use crate::fixed_paths::real_path;
 use crate::python::resolve_interpreter;
 use crate::{Child, Command, ProcessError, linux};
 use schism_sim::host::Host;
 use std::cell::RefCell;
+use std::io;
 use std::path::PathBuf;
 
 /// The programs that a host has started, in order, with their arguments. Those can change the `$PATH` of a wrapper.
@@ -60,6 +61,11 @@ impl Command {
 
     fn start(&self, host: &Host, ends: ChildEnds) -> Result<SignalSender, ProcessError> {
         let path = self.find_program()?;
+        if path.starts_with(&self.data_dir) {
+            let problem = format!("the data directory {} hides it; move either", self.data_dir.display());
+            return Err(cannot("execute the program")(io::Error::other(problem)));
+        }
+
         let started = host.run_local::<StartedPrograms>();
         let index = started.add((path.clone(), self.args.clone()));
         linux::spawn(host, &self.resolve(&path, index), ends)

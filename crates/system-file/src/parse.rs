@@ -1,5 +1,7 @@
 //! Reads and validates system files. Each error has a line and a remedy.
 
+mod data_dir;
+
 use crate::SystemFileError;
 use crate::http_spec::{BodyCondition, HttpSpec, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
@@ -13,7 +15,7 @@ use schism::scenario::system_names::split_parameters;
 use schism::scenario::{FaultAssumptions, KnownFailure, SystemExpectation, TomlDocument, find_built_in, size_limits};
 use schism::trace::HostId;
 use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
-use schism_process::{DATA_DIR, PlaceholderError, Placeholders, TEMP_DIR};
+use schism_process::{DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -46,6 +48,7 @@ struct Fields {
     #[serde(default)]
     title: String,
     install: Option<String>,
+    data_dir: Option<String>,
     /// Parsed separately, because serde loses the locations within a tagged enum.
     #[serde(rename = "protocol")]
     _protocol: IgnoredAny,
@@ -254,7 +257,11 @@ impl<'v, 'a> Parser<'v, 'a> {
             lists: self.parse_lists()?,
             initial_leader: fields.initial_leader,
             // An embedded file must not depend on the working directory.
-            directory: Some(directory.unwrap_or(Path::new(TEMP_DIR)).to_owned()),
+            directory: Some(directory.unwrap_or(Path::new(PROJECT_DIR)).to_owned()),
+            data_dir: fields
+                .data_dir
+                .map(|path| self.parse_data_dir(&path, directory))
+                .transpose()?,
             ..PlaceholderDefinitions::default()
         };
 

@@ -144,7 +144,8 @@ impl SystemFile {
         self.run.get_or_init(|| {
             let layout = ClusterLayout::from_host(host);
             let project_dir = self.spec.path.as_deref().and_then(Path::parent).map(Path::to_owned);
-            let hosts = Rc::new(SimulatedHosts { project_dir });
+            let data_dir = self.spec.definitions.data_dir.clone();
+            let hosts = Rc::new(SimulatedHosts { project_dir, data_dir });
             let clients = StoreClients::new(&self.spec, &layout, hosts.clone());
             let monitor = RoleMonitor::new(clients.store.clone(), self.spec.serving_nodes(&layout));
             RunState {

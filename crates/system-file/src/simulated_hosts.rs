@@ -20,6 +20,8 @@ use std::time::Duration;
 pub(crate) struct SimulatedHosts {
     /// The directory of the system file, unless that is embedded.
     pub project_dir: Option<PathBuf>,
+    /// The path of the data directory, if the system file sets it.
+    pub data_dir: Option<String>,
 }
 
 impl ClientHosts for SimulatedHosts {
@@ -41,6 +43,9 @@ impl ClientHosts for SimulatedHosts {
         let mut command = build_command(&config.command, dir)?.current_dir(dir).piped();
         if let Some(project_dir) = &self.project_dir {
             command = command.project_dir(project_dir);
+        }
+        if let Some(data_dir) = &self.data_dir {
+            command = command.data_dir(data_dir);
         }
         for (name, source) in PYTHON_MODULES {
             command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);

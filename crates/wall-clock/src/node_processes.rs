@@ -1,5 +1,6 @@
 //! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults.
 
+use super::data_mount::spawn_with_data_at;
 use super::network_namespaces::NetworkNamespaces;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -187,11 +188,12 @@ pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Res
         .envs(&spec.env)
         .current_dir(dir)
         .process_group(0);
-    command
-        .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .spawn()
+    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
+
+    match &spec.data_dir {
+        Some(path) => spawn_with_data_at(&mut command, dir, Path::new(path)),
+        None => command.spawn(),
+    }
 }
 
 /// Returns the text of a file, or an empty string if it cannot be read.

@@ -2,11 +2,12 @@
 //!
 //! If in doubt, a file is not part of the system, because only a change of the system can count as a fix.
 
+use super::installed_software::contains_code;
 use super::machine::Machine;
 use super::process::Process;
 use crate::exit_description::file_name;
-use crate::fixed_paths::{FIXED_ROOT, PROJECT_TREE, real_path};
-use std::path::Path;
+use crate::fixed_paths::{PROJECT_TREE, real_path};
+use std::path::{Path, PathBuf};
 
 /// The programs that only run others, without their version numbers.
 const INTERPRETERS: [&str; 11] = [
@@ -14,11 +15,6 @@ const INTERPRETERS: [&str; 11] = [
 ];
 /// The beginnings of the names under which a project keeps caches and installed packages.
 const GENERATED: [&str; 5] = ["__pycache__", "node_modules", "python3.", "pyvenv.cfg", "site-packages"];
-
-/// Returns `true` if `path` is one of the machine's read-only files, and not one that the simulator provides.
-pub(super) fn is_machine_path(path: &Path) -> bool {
-    path.starts_with(FIXED_ROOT) || !["/dev", "/proc", "/sys"].iter().any(|dir| path.starts_with(dir))
-}
 
 fn is_generated(path: &Path) -> bool {
     path.iter().any(|part| {
@@ -72,15 +68,20 @@ impl Machine {
 
     /// Records a script or another file that a command line names.
     pub(super) fn record_named_file(&self, path: &Path) {
-        self.record_input(path, InputKind::SystemUnderTest);
+        // `path` is that on the machine. Below `/tmp`, the sandbox does not show it until a program looks it up.
+        let is_in_project = self.sandbox.project_dir().is_some_and(|dir| path.starts_with(dir));
+        if self.sandbox.is_machine_path(path) || is_in_project || contains_code(path) {
+            self.add_input(path.to_owned(), InputKind::SystemUnderTest);
+        }
     }
 
     fn record_input(&self, path: &Path, kind: InputKind) {
-        if !is_machine_path(path) {
-            return;
+        if self.sandbox.is_machine_path(path) {
+            self.add_input(real_path(path, self.sandbox.project_dir()), kind);
         }
+    }
 
-        let path = real_path(path, self.sandbox.project_dir());
+    fn add_input(&self, path: PathBuf, kind: InputKind) {
         self.host.sim_state().with_inputs(|inputs| {
             let paths = match kind {
                 InputKind::SystemUnderTest => &mut inputs.programs,

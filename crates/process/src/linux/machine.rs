@@ -102,11 +102,15 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn new(host: &Host) -> Result<Machine, ProcessError> {
+    pub(super) fn new(host: &Host, data_dir: &Path) -> Result<Machine, ProcessError> {
         const SCHEDULING_STREAM: u64 = 0;
         const ENTROPY_STREAM: u64 = 1;
 
-        let sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
+        let mut sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
+        sandbox
+            .place_data_dir(data_dir)
+            .map_err(cannot("mount the data directory"))?;
+
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox
             .outside_path(WRITABLE_ROOT)
@@ -150,6 +154,10 @@ impl Machine {
         command: &ResolvedCommand,
         ends: ChildEnds,
     ) -> Result<Rc<Process>, ProcessError> {
+        if command.data_dir != self.sandbox.data_dir() {
+            return Err(ProcessError::Unsupported("two data directories on one host".into()));
+        }
+
         // A new mount has none of the pages that the kernel cached before a power loss.
         if self.has_simulated_disk && self.processes.borrow().is_empty() {
             self.mount_disk()?;
@@ -203,14 +211,14 @@ impl Machine {
 
     /// Creates a file as [`Command::file`](crate::Command::file) describes.
     fn install_file(&self, name: &str, contents: &str) -> Result<(), ProcessError> {
-        let path = Path::new(DATA_DIR).join(name).display().to_string();
+        let path = self.sandbox.data_dir().join(name).display().to_string();
         let installed = self.host.run_local::<InstalledFiles>();
         let is_new = installed
             .0
             .borrow_mut()
             .insert((self.host.disk_wipe_count(), path.clone()));
 
-        let was_installed_on_this_disk = !is_new && path.starts_with(DATA_DIR);
+        let was_installed_on_this_disk = !is_new && self.sandbox.is_in_data_dir(Path::new(&path));
         if was_installed_on_this_disk || self.sandbox.has_file(&path) {
             return Ok(());
         }

@@ -8,6 +8,7 @@
 //! * `image`: redirects the clocks and entropy that a new program can read without a system call. `cpuid_patch`
 //!   helps on processors that cannot trap `cpuid`.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
+//!   `installed_software` recognizes what a sandbox needs from the machine's `/tmp`.
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
 //!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
@@ -28,6 +29,7 @@ mod image;
 mod incoming;
 mod injector;
 mod input_files;
+mod installed_software;
 mod interfaces;
 mod machine;
 mod proc_files;
@@ -57,6 +59,7 @@ use sandbox::Sandbox;
 use schism_sim::host::Host;
 use schism_sim::host::inspection::HostPrograms;
 use std::cell::RefCell;
+use std::path::Path;
 use std::rc::Rc;
 
 pub(crate) use raw::remove_traps;
@@ -74,7 +77,7 @@ type BootedMachine = RefCell<Option<(u32, Rc<Machine>)>>;
 /// also creates its machine.
 pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> Result<SignalSender, ProcessError> {
     host.run_local::<CpuPin>();
-    let machine = boot(host)?;
+    let machine = boot(host, command.data_dir)?;
     let process = machine.start_program(command, ends)?;
     syscalls::start_thread(&machine, &process, process.leader);
 
@@ -88,12 +91,12 @@ pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> 
 }
 
 /// Returns the machine of `host`, which is new if no program has started since the last reboot.
-fn boot(host: &Host) -> Result<Rc<Machine>, ProcessError> {
+fn boot(host: &Host, data_dir: &Path) -> Result<Rc<Machine>, ProcessError> {
     let slot = host.run_local::<BootedMachine>();
     let reboots = host.reboot_count();
     let machine = match slot.take().filter(|(boot, _)| *boot == reboots) {
         Some((_, machine)) => machine,
-        None => Rc::new(Machine::new(host)?),
+        None => Rc::new(Machine::new(host, data_dir)?),
     };
 
     slot.replace(Some((reboots, machine.clone())));

@@ -5,6 +5,9 @@
 //! system calls into it to mount file systems and to start programs. When that process dies, the kernel kills the
 //! others and removes the mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
 
+mod data_dir;
+mod temp_dir;
+
 use super::hardware::{CPU_COUNT, enforced_limit};
 use super::injector::Arg::{Bytes, Int, Str, Strings};
 use super::injector::{Arg, Injector};
@@ -13,6 +16,7 @@ use super::{raw, seccomp};
 use crate::command::{ResolvedCommand, TEMP_DIR};
 use crate::error::cannot;
 use crate::fixed_paths::{FIXED_ROOT, FixedPaths};
+use crate::mount_point::MountNamespace;
 use crate::{DATA_DIR, PROJECT_DIR, ProcessError};
 use nix::libc::{self, c_ulong};
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
@@ -50,6 +54,8 @@ pub(super) struct Sandbox {
     init: Injector,
     /// The real path of [`PROJECT_DIR`], once that is mounted.
     project_dir: OnceCell<PathBuf>,
+    data: data_dir::DataPaths,
+    imports: temp_dir::Imports,
 }
 
 impl Sandbox {
@@ -70,6 +76,8 @@ impl Sandbox {
         let mut sandbox = Sandbox {
             init: start_init()?,
             project_dir: OnceCell::new(),
+            data: data_dir::DataPaths::default(),
+            imports: temp_dir::Imports::default(),
         };
         sandbox.allocate_scratch_memory()?;
         sandbox.map_user().map_err(cannot("become root in a user namespace"))?;
@@ -99,6 +107,17 @@ impl Sandbox {
     /// Returns the path by which the simulator can access a file of the sandbox that is not in the data directory.
     pub(super) fn outside_path(&self, path: &str) -> PathBuf {
         self.init.tracee.proc_path(&format!("root{path}"))
+    }
+
+    /// Returns `true` if programs can create a file at `path`.
+    pub(super) fn is_writable(&self, path: &Path) -> bool {
+        path.starts_with(WRITABLE_ROOT) || self.is_in_data_dir(path) || self.is_temporary(path)
+    }
+
+    /// Returns `true` if `path` is one of the machine's read-only files, and not one that the simulator provides.
+    pub(super) fn is_machine_path(&self, path: &Path) -> bool {
+        let is_special = ["/dev", "/proc", "/sys"].iter().any(|dir| path.starts_with(dir));
+        path.starts_with(FIXED_ROOT) || !(is_special || self.is_writable(path))
     }
 
     /// Makes the current user root in the sandbox.
@@ -140,7 +159,7 @@ impl Sandbox {
         )?;
 
         fs::create_dir(self.outside_path(DATA_DIR))?;
-        fs::create_dir(self.outside_path(TEMP_DIR))?;
+        self.mount_temp_dir()?;
 
         for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
             let source = format!("{WRITABLE_ROOT}/.{name}");
@@ -315,7 +334,11 @@ impl Sandbox {
     /// Mounts `dir` at [`PROJECT_DIR`], and links the entries of its real ancestors into the fixed ones.
     fn mount_project(&self, dir: PathBuf) -> io::Result<()> {
         fs::create_dir_all(self.outside_path(PROJECT_DIR))?;
-        self.mount(&dir.to_string_lossy(), PROJECT_DIR, libc::MS_BIND | libc::MS_REC, "")?;
+        self.bind(&temp_dir::mount_source(&dir), Path::new(PROJECT_DIR))?;
+        if dir == Path::new("/") {
+            let in_project = format!("{PROJECT_DIR}{TEMP_DIR}");
+            self.bind(Path::new(temp_dir::MACHINE_TEMP_DIR), Path::new(&in_project))?;
+        }
 
         let ancestors = Path::new(PROJECT_DIR)
             .ancestors()
@@ -343,7 +366,7 @@ impl Sandbox {
         let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
         self.mount(
             "fuse",
-            DATA_DIR,
+            &self.data.mount_point,
             libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME,
             &options,
         )?;
@@ -357,9 +380,13 @@ impl Sandbox {
     pub(super) fn data_device(&self) -> io::Result<u64> {
         let parse = |line: &str| {
             let fields: Vec<&str> = line.split(' ').collect();
-            let [_, _, device, _, DATA_DIR, ..] = fields[..] else {
+            let [_, _, device, _, mount_point, ..] = fields[..] else {
                 return None;
             };
+            if mount_point.replace(r"\040", " ") != self.data.mount_point {
+                return None;
+            }
+
             let (major, minor) = device.split_once(':')?;
             Some(libc::makedev(major.parse().ok()?, minor.parse().ok()?))
         };
@@ -373,7 +400,10 @@ impl Sandbox {
     fn unmount_fuse(&self) {
         let _ = self.init.run(
             Sysno::umount2,
-            &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())],
+            &[
+                Str(&self.data.mount_point),
+                Int((libc::MNT_FORCE | libc::MNT_DETACH).into()),
+            ],
         );
     }
 
@@ -381,7 +411,7 @@ impl Sandbox {
     pub(super) fn write_back(&self) -> io::Result<()> {
         let (fd, _) = self
             .init
-            .run(Sysno::open, &[Str(DATA_DIR), Int(libc::O_RDONLY.into())])?;
+            .run(Sysno::open, &[Str(&self.data.mount_point), Int(libc::O_RDONLY.into())])?;
         // A program learns of an error from its own next sync.
         let _ = self.init.run(Sysno::syncfs, &[Int(fd as i64)]);
         // The kernel sends requests in order, so all writes have been handled once this one has.
@@ -409,6 +439,11 @@ impl Sandbox {
 
     /// Starts a program, and returns its process at [`Stop::Exec`](super::tracee::Stop::Exec).
     pub(super) fn exec(&self, command: &ResolvedCommand) -> Result<Tracee, ProcessError> {
+        self.import_path(&command.current_dir)
+            .map_err(cannot("find the working directory"))?;
+        self.import_program(Path::new(&command.args[0]))
+            .map_err(cannot("find the program"))?;
+
         let child = self
             .init
             .clone_process(libc::SIGCHLD)

@@ -21,7 +21,7 @@ const UNTRACED: &[Sysno] = &[
     sched_get_priority_min, sched_get_priority_max,
     // Files.
     lseek, pread64, preadv, fadvise64, readahead, sync_file_range, truncate, getdents, statfs, fstatfs,
-    access, faccessat, faccessat2, getcwd, chdir, fchdir, readlink, memfd_create,
+    getcwd, fchdir, memfd_create,
     mkdir, mkdirat, rmdir, unlink, unlinkat, link, linkat, symlink, symlinkat,
     chmod, fchmod, fchmodat,
     getxattr, lgetxattr, fgetxattr, listxattr, llistxattr, flistxattr, setxattr, lsetxattr, fsetxattr,

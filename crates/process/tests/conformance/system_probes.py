@@ -81,6 +81,18 @@ def power_loss_after(change):
     return across_restart(change)
 
 
+@probe()
+def tmp_is_writable():
+    directory = f"/tmp/probe-{os.getpid()}"
+    os.mkdir(directory)
+    server = socket.socket(socket.AF_UNIX)
+    server.bind(f"{directory}/socket"), server.listen()
+    connected = attempt(socket.socket(socket.AF_UNIX).connect, f"{directory}/socket")
+    is_listed = os.path.basename(directory) in os.listdir("/tmp")
+    os.unlink(f"{directory}/socket"), os.rmdir(directory)
+    return oct(os.stat("/tmp").st_mode), bool(LIBC.tmpfile()), connected, is_listed
+
+
 @probe(
     fault("disk_errors", 1, 2, target="n1"),
     fault("power_loss", 5, 0.5, target="n1"),

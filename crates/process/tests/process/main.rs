@@ -7,4 +7,5 @@ mod determinism;
 mod environment;
 mod faults;
 mod limits;
+mod paths;
 mod simulation;

@@ -44,6 +44,9 @@ pub struct PlaceholderDefinitions {
     /// The value of `{dir}`, to which the paths of the program and its script are relative. `None` is the working
     /// directory.
     pub directory: Option<PathBuf>,
+    /// The absolute path at which every node sees its data directory, and the value of `{data}`. With `None`, the run
+    /// chooses the path.
+    pub data_dir: Option<String>,
     /// The nodes that have been removed from the cluster. Lists omit them.
     pub removed: HostSet,
     /// Whether the node joins a cluster that already exists. `{first}` is then never the node itself.
@@ -51,7 +54,7 @@ pub struct PlaceholderDefinitions {
 }
 
 impl PlaceholderDefinitions {
-    /// Returns the placeholders of `node`. `data_dir` returns the data directory of any node.
+    /// Returns the placeholders of `node`. `data_dir` returns the default data directory of any node.
     ///
     /// # Errors
     /// Returns an error if a list uses an unknown placeholder.
@@ -64,7 +67,8 @@ impl PlaceholderDefinitions {
         let members = self.members(layout);
         let first = self.first(node, layout);
         let without_lists = |node: HostId| {
-            let mut placeholders = Placeholders::new(node, &data_dir(node))
+            let data = self.data_dir.clone().unwrap_or_else(|| data_dir(node));
+            let mut placeholders = Placeholders::new(node, &data)
                 .with("dir", self.directory().display())
                 .with("first", host_address(first))
                 .with("node_count", members.len())

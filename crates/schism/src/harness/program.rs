@@ -6,7 +6,7 @@ use crate::host::Host;
 use crate::trace::HostId;
 use schism_core::fault::active_faults::ProcessState;
 use schism_core::sim::AbortCause;
-use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, TEMP_DIR, last_lines};
+use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -110,6 +110,8 @@ pub struct ExpandedProgram {
     pub env: BTreeMap<String, String>,
     /// The contents of the files to create in the data directory before the first start, by name.
     pub files: BTreeMap<String, String>,
+    /// The path at which the data directory must appear, if the program has a fixed one.
+    pub data_dir: Option<String>,
     /// The error to report if the program is missing.
     pub missing_message: String,
 }
@@ -289,7 +291,7 @@ impl Program {
         // A simulated program sees the project's directory at a fixed path. The directory of an embedded system file is
         // already the same everywhere.
         let dir = self.definitions.directory();
-        let is_project_dir = dir != Path::new(TEMP_DIR);
+        let is_project_dir = dir != Path::new(PROJECT_DIR);
         let mut relocated = self.clone();
         if is_project_dir {
             relocated
@@ -310,6 +312,9 @@ impl Program {
         let mut command = Command::new(&program.command[0]).args(&program.command[1..]);
         if is_project_dir {
             command = command.project_dir(dir);
+        }
+        if let Some(path) = &program.data_dir {
+            command = command.data_dir(path);
         }
         for (name, value) in &program.env {
             command = command.env(name, value);
@@ -410,6 +415,7 @@ impl Program {
             delay: Duration::from_millis(self.after_ms),
             env: expand_values(&self.env, &placeholders)?,
             files: expand_values(&self.files, &placeholders)?,
+            data_dir: self.definitions.data_dir.clone(),
         })
     }
 

@@ -1,11 +1,9 @@
 //! Files. The kernel implements them, and the simulator replaces what would differ between runs.
 
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
-use crate::DATA_DIR;
 use crate::error::cannot;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
-use crate::linux::input_files::is_machine_path;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::{proc_files, socket_table};
 use nix::errno::Errno;
@@ -112,7 +110,7 @@ impl Thread {
         }
 
         match absolute {
-            Some(path) if is_machine_path(&path) => self.open_machine_file(call, &path, target),
+            Some(path) if self.machine.sandbox.is_machine_path(&path) => self.open_machine_file(call, &path, target),
             _ => Ok(Outcome::Passthrough),
         }
     }
@@ -310,7 +308,7 @@ impl Thread {
         if let Some(fd) = fd {
             let link = self.tracee.proc_path(&format!("fd/{fd}"));
             let path = link.read_link().map_err(|_| Errno::EBADF)?;
-            if !path.starts_with(DATA_DIR) {
+            if !self.machine.sandbox.is_in_data_dir(&path) {
                 return Ok(0);
             }
         }

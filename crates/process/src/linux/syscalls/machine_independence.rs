@@ -1,15 +1,18 @@
 //! Keeps the real machine from affecting a run, through the number of system calls or through their results.
 
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
-use crate::DATA_DIR;
+use crate::error::cannot;
+use crate::fixed_paths::FixedPaths;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::hardware::KERNEL_RELEASE;
-use crate::linux::input_files::is_machine_path;
 use crate::linux::thread::{SyscallError, Thread};
+use crate::{ProcessError, TEMP_DIR};
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::rng;
-use std::path::PathBuf;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use syscalls::Sysno;
 
 /// The length to which the path of an executable is padded. It is the most that fits into Go's first buffer.
@@ -31,9 +34,13 @@ fn split_entries(mut bytes: &[u8]) -> Vec<&[u8]> {
     entries
 }
 
+fn entry_name(entry: &[u8]) -> &[u8] {
+    entry[ENTRY_NAME].split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
 /// Returns a key that puts `.` and `..` first, and the other entries in the order of the hashes of their names.
 fn listing_order(entry: &[u8]) -> u64 {
-    match entry[ENTRY_NAME].split(|byte| *byte == 0).next().unwrap_or_default() {
+    match entry_name(entry) {
         b"." => 1,
         b".." => 2,
         name => rng::hash_bytes(0, name),
@@ -46,9 +53,13 @@ impl Thread {
     pub(super) fn is_lookup(&self, call: Call) -> bool {
         let is_machine_file = |fd| matches!(self.process.descriptor(fd), Some(Descriptor::MachineFile));
         let path = |dir_fd, name| self.absolute_path(dir_fd, &self.tracee.read_path(name).ok()?);
-        let is_on_machine = |dir_fd, name| path(dir_fd, name).is_some_and(|path| is_machine_path(&path));
-        // A search path may include `$TMPDIR`.
-        let is_outside_data_dir = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !path.starts_with(DATA_DIR));
+        let sandbox = &self.machine.sandbox;
+        // A search path may include `/tmp`, or a directory in it that has not been imported yet.
+        let is_searched = |path: PathBuf| {
+            sandbox.is_machine_path(&path) || (path.starts_with(TEMP_DIR) && !sandbox.is_in_data_dir(&path))
+        };
+        let is_on_machine = |dir_fd, name| path(dir_fd, name).is_some_and(is_searched);
+        let is_outside_data_dir = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !sandbox.is_in_data_dir(&path));
 
         match_call!(call, {
             open(name: Ptr) | creat(name: Ptr) => is_on_machine(libc::AT_FDCWD, name),
@@ -63,8 +74,38 @@ impl Thread {
             | close(fd: Fd) => is_machine_file(fd),
             // `execvp` tries each directory of `$PATH`, and `qsort` calls `sysinfo` for its first long list.
             execve() | sysinfo() | getdents64() | uname() | getrlimit() | setrlimit() | prlimit64() => true,
+            access() | faccessat() | faccessat2() | chdir() | readlink() => true,
             _ => false,
         })
+    }
+
+    /// Makes the file that `call` looks up available, if it is installed below the machine's `/tmp`.
+    pub(super) fn import_named_file(&self, call: Call) -> Result<(), ProcessError> {
+        let (dir_fd, name, flags) = match_call!(call, {
+            open(name: Ptr, flags: i32) => (libc::AT_FDCWD, name, flags),
+            openat(dir_fd: Fd, name: Ptr, flags: i32) => (dir_fd, name, flags),
+            stat(name: Ptr) | lstat(name: Ptr) | access(name: Ptr) | readlink(name: Ptr) | chdir(name: Ptr)
+            | execve(name: Ptr) => (libc::AT_FDCWD, name, libc::O_RDONLY),
+            newfstatat(dir_fd: Fd, name: Ptr) | faccessat(dir_fd: Fd, name: Ptr) | faccessat2(dir_fd: Fd, name: Ptr)
+            | readlinkat(dir_fd: Fd, name: Ptr) | execveat(dir_fd: Fd, name: Ptr) => (dir_fd, name, libc::O_RDONLY),
+            _ => return Ok(()),
+        });
+        if flags & (libc::O_ACCMODE | libc::O_CREAT) != libc::O_RDONLY {
+            return Ok(());
+        }
+
+        // The kernel reports an invalid argument.
+        let name = self.tracee.read_path(name).ok().filter(|name| !name.is_empty());
+        let Some(path) = name.and_then(|name| self.absolute_path(dir_fd, &name)) else {
+            return Ok(());
+        };
+
+        let sandbox = &self.machine.sandbox;
+        let result = match call.number {
+            Sysno::execve | Sysno::execveat => sandbox.import_program(&path),
+            _ => sandbox.import_path(&path).map(drop),
+        };
+        result.map_err(cannot("provide software that is installed below /tmp"))
     }
 
     /// Returns `path` relative to the directory `dir_fd`, without resolving its links.
@@ -77,30 +118,53 @@ impl Thread {
         Some(self.tracee.proc_path(&dir).read_link().ok()?.join(path))
     }
 
-    /// Handles `readlinkat`, with which Go finds its executable. The length of that path affects the heap, and with it the
-    /// runtime's later calls, so it is padded with leading slashes. A fixed path would break the programs that derive their
-    /// installation directory from it.
-    pub(super) fn read_link(&self, call: Call) -> SyscallResult {
-        decode!(call, _dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32);
+    /// Handles `readlink`, with which a program finds its executable. The length of that path affects the heap, and with
+    /// it the later calls of a runtime such as Go's, so it is padded with leading slashes. A fixed path would break the
+    /// programs that derive their installation directory from it.
+    pub(super) fn read_link(&self, link: Ptr, buffer: Ptr, capacity: i32) -> SyscallResult {
         if capacity < EXECUTABLE_PATH_BYTES as i32 || self.tracee.read_path(link).as_deref() != Ok("/proc/self/exe") {
             return Ok(Outcome::Passthrough);
         }
 
-        let length = self.execute_call(call)? as usize;
-        let mut path = vec![b'/'; EXECUTABLE_PATH_BYTES.saturating_sub(length)];
-        path.extend(self.tracee.read_slice::<u8>(buffer, length)?);
+        let executable = self.short_executable_path().map_err(cannot("identify a program"))?;
+        let executable = executable.as_os_str().as_bytes();
+        let mut path = vec![b'/'; EXECUTABLE_PATH_BYTES.saturating_sub(executable.len())];
+        path.extend(executable);
+        path.truncate(capacity as usize);
 
         self.tracee.write_slice(buffer, &path)?;
         Ok(Outcome::Return(path.len() as u64))
     }
 
+    /// Returns a path of the thread's executable that is, if possible, at most [`EXECUTABLE_PATH_BYTES`] long.
+    fn short_executable_path(&self) -> std::io::Result<PathBuf> {
+        let real = self.tracee.proc_path("exe").read_link()?;
+        if real.as_os_str().len() <= EXECUTABLE_PATH_BYTES {
+            return Ok(real);
+        }
+
+        let mut paths = FixedPaths::default();
+        let short = paths.shorten(&real, EXECUTABLE_PATH_BYTES);
+        self.machine.sandbox.provide(&paths)?;
+        Ok(short)
+    }
+
     /// Handles `getdents64`. The order of a real file system depends on its type and history, so the entries of each
-    /// call are sorted by the hash of their names, as on ext4.
+    /// call are sorted by the hash of their names, as on ext4. The machine's entries in `/tmp` are left out.
     pub(super) fn list_directory(&self, call: Call) -> SyscallResult {
-        decode!(call, _fd: Fd, buffer: Ptr);
+        decode!(call, fd: Fd, buffer: Ptr);
         let length = self.execute_call(call)?;
         let bytes = self.tracee.read_slice::<u8>(buffer, length as usize)?;
-        let entries = split_entries(&bytes);
+        let mut entries = split_entries(&bytes);
+
+        let is_imported = |entry: &&[u8]| self.machine.sandbox.is_imported(OsStr::from_bytes(entry_name(entry)));
+        if entries.iter().any(is_imported) && self.absolute_path(fd, "").as_deref() == Some(Path::new(TEMP_DIR)) {
+            entries.retain(|entry| !is_imported(entry));
+            // An empty result would mean the end of the directory.
+            if entries.is_empty() {
+                return Ok(Outcome::Retry);
+            }
+        }
 
         let mut sorted: Vec<Vec<u8>> = entries.iter().map(|entry| entry.to_vec()).collect();
         sorted.sort_by_cached_key(|entry| listing_order(entry));
@@ -109,8 +173,9 @@ impl Thread {
             entry[ENTRY_POSITION].copy_from_slice(&real[ENTRY_POSITION]);
         }
 
-        self.tracee.write_slice(buffer, &sorted.concat())?;
-        Ok(Outcome::Return(length))
+        let listing = sorted.concat();
+        self.tracee.write_slice(buffer, &listing)?;
+        Ok(Outcome::Return(listing.len() as u64))
     }
 
     pub(super) fn uname(&self, address: Ptr) -> SyscallResult {

@@ -293,6 +293,7 @@ impl Thread {
         const NULL: Ptr = 0;
         const NO_FLAGS: i32 = 0;
 
+        self.import_named_file(call)?;
         match_call!(call, {
             read() | readv() | preadv2() | recvfrom() | recvmsg() | recvmmsg() => self.read(call).await,
             write() | writev() | pwrite64() | pwritev() | pwritev2() | sendto() | sendmsg() | sendmmsg() =>
@@ -307,7 +308,10 @@ impl Thread {
 
             open() | creat() | openat() => self.open(call),
             stat() | lstat() | fstat() | newfstatat() => self.stat(call),
-            readlinkat() => self.read_link(call),
+            readlink(link: Ptr, buffer: Ptr, capacity: i32)
+            | readlinkat(_dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32) => self.read_link(link, buffer, capacity),
+            // These stop a thread only for `import_named_file`.
+            access() | faccessat() | faccessat2() | chdir() => Ok(Outcome::Passthrough),
             getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),

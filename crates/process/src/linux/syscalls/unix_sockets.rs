@@ -4,7 +4,6 @@ use super::files::proc_entry;
 use super::{Fd, Ptr};
 use crate::error::cannot;
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
-use crate::linux::sandbox::WRITABLE_ROOT;
 use crate::linux::thread::{SyscallError, Thread, unsupported};
 use crate::linux::unix::UnixSocket;
 use nix::errno::Errno;
@@ -89,7 +88,7 @@ impl Thread {
     pub(super) fn find_unix_socket(&self, fd: Fd, address: Ptr, length: u32) -> Result<Weak<OpenFile>, SyscallError> {
         let mut name = self.read_unix_address(address, length)?;
         if let Some(path) = path_of(&name) {
-            if path.starts_with('/') && !path.starts_with(WRITABLE_ROOT) {
+            if path.starts_with('/') && !self.machine.sandbox.is_writable(path.as_ref()) {
                 return Err(Errno::ENOENT.into());
             }
 

@@ -17,7 +17,7 @@ int main(int argc, char **argv) {
     for (int remaining = atoi(argv[1]); remaining > 0; remaining--) {
         int file = open("/etc/passwd", O_RDONLY);
         if (read(file, &number, sizeof number) < 0 || fstat(file, &status) || close(file)) return 1;
-        if (open("/usr/lib/missing.so", O_RDONLY) >= 0 || stat("/dev/shm/tmp", &status)) return 1;
+        if (open("/usr/lib/missing.so", O_RDONLY) >= 0 || stat("/tmp", &status)) return 1;
         __cpuid(1, brand[0], brand[1], brand[2], brand[3]);
         clock_gettime(CLOCK_MONOTONIC, &now);
     }
