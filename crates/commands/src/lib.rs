@@ -428,6 +428,11 @@ fn run_command_line<M: CliExtension>(parser: clap::Command) -> ExitCode {
 fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
     terminal::start_logging()?;
     let terminal = &mut Terminal::new(cli.output);
+    // Some commands of extensions enter a user namespace, which a process with several threads cannot do. A worker
+    // decides once it knows its system.
+    if !matches!(cli.command, Command::Extension(_) | Command::Worker) {
+        schism_core::progress::start_reporting();
+    }
 
     let status = match cli.command {
         Command::List(command) => command.run(terminal),

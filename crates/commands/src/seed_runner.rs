@@ -4,8 +4,8 @@
 //! memory is freed when a worker exits. A sample of the seeds is also replayed from its recording in a fresh process.
 //! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
-use super::warn::warn;
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
+use schism_core::progress;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::{ErrorClass, RunError, RunOptions, System};
 use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
@@ -103,7 +103,7 @@ impl DeterminismSample {
 impl Workers {
     pub(crate) fn new(system: System, options: &RunOptions, limits: WorkerLimits) -> Workers {
         let setup = WorkerSetup::new(system, options, Some(limits.memory_mb));
-        let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
+        let spawn = move || setup.spawn(worker_process::command(), |line| progress::print_line(line.trim_end()));
         Workers {
             pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
             system,

@@ -107,6 +107,10 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
         options: run_options(Some(setup.check_steps)),
     };
 
+    // Only programs are slow to start. For other systems, the thread would count towards the limit on memory.
+    if system.program().is_some() {
+        schism_core::progress::start_reporting();
+    }
     worker_process::send_heartbeats();
     for request in worker_process::read_requests::<WorkerRequest>() {
         let request = request.map_err(CliError::input)?;

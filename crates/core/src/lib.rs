@@ -5,6 +5,7 @@
 //!
 //! The modules follow the stages of a run: [`scenario`], [`plan`], `execute`, [`verdict`] with [`metrics`], and
 //! [`report`]. [`run`] composes them. [`compare`], [`sweep`] and [`runner`] work with several runs.
+//! [`progress`] reports slow ones.
 
 pub mod clients;
 pub mod compare;
@@ -12,6 +13,7 @@ mod error;
 mod execute;
 pub mod metrics;
 pub mod plan;
+pub mod progress;
 pub mod report;
 pub mod run;
 pub mod runner;

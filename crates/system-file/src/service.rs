@@ -23,6 +23,7 @@ use schism_core::host::operator_commands::ADD_MEMBER;
 use schism_core::sim::AbortCause;
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -317,6 +318,13 @@ impl SystemUnderTest for SystemFile {
             return None;
         }
         run.monitor.describe_unready(node)
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        self.run
+            .get()
+            .map(|run| run.clients.store.untested_features())
+            .unwrap_or_default()
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {

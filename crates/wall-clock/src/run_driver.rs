@@ -12,6 +12,7 @@ use schism::trace::{EventKind, HostId, MAX_EVENTS};
 use schism_core::clients::ClusterSimulation;
 use schism_core::fault::active_faults::{FaultTransition, ProcessState};
 use schism_core::host::sim_state::SimState;
+use schism_core::progress::Activity;
 use schism_core::sim::{SimWorkload, SimulationSpec};
 use schism_system_file::operator::{Operator, SetupPhase};
 use schism_system_file::role_monitor::RoleMonitor;
@@ -128,6 +129,7 @@ impl RunDriver<'_> {
 
     /// Polls the nodes, at least once, until all report that they are ready.
     async fn wait_for_ready_nodes(&self, deadline: tokio::time::Instant) -> Result<(), RealRunError> {
+        let activity = Activity::begin("the start of the nodes".to_owned());
         loop {
             self.poll_nodes(Phase::Startup)?;
             for node in self.spec.topology.node_ids() {
@@ -137,6 +139,7 @@ impl RunDriver<'_> {
             let Some((node, problem)) = self.find_unready_node() else {
                 return Ok(());
             };
+            activity.set_step(format!("waiting for {node}: {problem}"));
             if tokio::time::Instant::now() >= deadline {
                 let failure = self.describe_failure(node);
                 return Err(RealRunError::NotReady(format!("{node}: {problem}\n{failure}")));

@@ -16,10 +16,11 @@ use schism_core::disk::linux_namespaces::sandboxed_command;
 use schism_core::environment::{Diagnosis, Feature};
 use schism_core::fault::message_chaos::MessageFault;
 use schism_core::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
+use schism_core::progress;
 use schism_core::sim::SimOutput;
 use schism_core::verdict::checks::check_run;
 use schism_system_file::spec::SystemSpec;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};
 
 /// A system file, and the name by which the supervisor finds it.
@@ -189,20 +190,30 @@ fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RunError> {
     }
 }
 
+/// Prints the lines of progress in the supervisor's standard error, and returns the rest.
+fn forward_progress(stderr: impl Read) -> String {
+    let mut other_lines = Vec::new();
+    // On a read error, use the output collected so far.
+    for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line).into_owned();
+        if line.starts_with(progress::PREFIX) {
+            progress::print_line(&line);
+        } else {
+            other_lines.push(line);
+        }
+    }
+    other_lines.join("\n").trim().to_owned()
+}
+
 /// Sends the request to the supervisor and returns its standard output and standard error.
 fn communicate(child: &mut Child, request: &RunRequest) -> io::Result<(Vec<u8>, String)> {
     let missing = || io::Error::other("a pipe is missing");
     // Keep the supervisor's standard input open. The supervisor takes end of input to mean that this process has
     // exited.
     let mut input = child.stdin.take().ok_or_else(missing)?;
-    let mut errors = child.stderr.take().ok_or_else(missing)?;
+    let errors = child.stderr.take().ok_or_else(missing)?;
 
-    let stderr_reader = std::thread::spawn(move || {
-        let mut text = Vec::new();
-        // On a read error, use the output collected so far.
-        let _ = errors.read_to_end(&mut text);
-        String::from_utf8_lossy(&text).trim().to_owned()
-    });
+    let stderr_reader = std::thread::spawn(move || forward_progress(errors));
 
     // The write fails if `unshare` has already exited for lack of permission. In that case, its standard error gives
     // the reason.

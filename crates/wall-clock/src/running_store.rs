@@ -6,6 +6,7 @@ use schism::kv::{Op, RequestId, Response};
 use schism::systems::{OperationText, SystemProperties};
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) struct RunningStore {
@@ -53,6 +54,13 @@ impl Service for RunningStore {
 impl SystemUnderTest for RunningStore {
     fn describe_unserved(&self) -> Option<String> {
         self.clients.as_ref()?.store.describe_unserved()
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        self.clients
+            .iter()
+            .flat_map(|clients| clients.store.untested_features())
+            .collect()
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {

@@ -98,6 +98,8 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
         std::process::exit(1);
     });
 
+    schism_core::progress::start_reporting();
+
     let request = serde_json::from_str(&line)?;
     let output = supervise(&request).map_err(RunError::from);
     let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;

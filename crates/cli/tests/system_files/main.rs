@@ -7,6 +7,7 @@ mod debugging;
 mod exit;
 mod fake_store;
 mod http;
+mod minimal_store;
 mod operator;
 mod replays;
 mod search;

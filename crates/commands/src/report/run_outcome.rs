@@ -87,7 +87,7 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     write_coverage(outcome, text);
 }
 
-/// Appends the properties by status, and the faults that a passing run has not tested.
+/// Appends the properties by status, and the features and faults that a passing run has not tested.
 fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
     let mut previous_status = None;
     for (status, properties) in &format_properties(&outcome.properties) {
@@ -97,6 +97,13 @@ fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
     }
 
     if outcome.verdict == Verdict::Pass {
+        for (feature, reason) in &outcome.untested_features {
+            write_metric(
+                text,
+                "not tested",
+                escape_control_chars(&format!("{feature}: {reason}")),
+            );
+        }
         for (kind, reason) in &outcome.untested_faults {
             write_metric(text, "not tested", format!("{kind}: {}", escape_control_chars(reason)));
         }

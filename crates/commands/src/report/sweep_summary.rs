@@ -293,6 +293,9 @@ fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
     for checks in summary.tally.untested.describe_checks() {
         text.row(VALUE_COLUMN, "  no evidence", escape_control_chars(&checks));
     }
+    for feature in summary.tally.untested.describe_features() {
+        text.row(VALUE_COLUMN, "  not tested", escape_control_chars(&feature));
+    }
     for fault in summary.tally.untested.describe_faults() {
         text.row(VALUE_COLUMN, "  not tested", escape_control_chars(&fault));
     }

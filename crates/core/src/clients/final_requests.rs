@@ -9,6 +9,7 @@ use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
 use crate::history::Operation;
 use crate::kv::{Key, Op, Response, Value};
+use crate::progress::Activity;
 use crate::scenario::ScriptedOp;
 use crate::trace::HostId;
 use crate::trace::time::ScenarioTime;
@@ -40,15 +41,18 @@ impl UsedWrites {
 
 impl Client {
     /// Waits until every node is ready, and a read and a write have succeeded.
-    pub(super) async fn warm_up(&mut self) {
-        while self.describe_unready_node().is_some() {
+    pub(super) async fn warm_up(&mut self, activity: &Activity) {
+        while let Some(problem) = self.describe_unready_node() {
+            activity.set_step(format!("waiting for {problem}"));
             self.host.sleep(RETRY_DELAY).await;
         }
 
         let key = self.probe_key();
+        activity.set_step("waiting for a read to succeed on any node");
         // The read comes first, because a write with an unknown outcome would weaken the checks of the whole run.
         self.read(key, None, ScenarioTime::NEVER).await;
 
+        activity.set_step("waiting for a write to succeed on any node");
         loop {
             let value = self.next_warm_up_value();
             let write = self.probe(Op::Put { key, value }, None).await;
@@ -67,11 +71,12 @@ impl Client {
     }
 
     /// Sends a get and each kind of write to each node, one at a time. A get follows each write.
-    pub(super) async fn try_operations(&mut self, used: UsedWrites) {
+    pub(super) async fn try_operations(&mut self, used: UsedWrites, activity: &Activity) {
         let key = self.probe_key();
         let deadline = Instant::now() + LATE_START_TIMEOUT;
 
         for node in self.nodes.clone() {
+            activity.set_step(format!("trying each kind of operation on {node}"));
             let mut is_serving = self.try_first_get(node, key, deadline).await;
             for write in self.next_warm_up_writes(key, used) {
                 // A node that does not respond would take a timeout for each operation.

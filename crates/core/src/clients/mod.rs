@@ -36,6 +36,7 @@ use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
 use crate::kv::{Key, RequestId, Value};
+use crate::plan::MeasurementProgress;
 use crate::scenario::ScriptedOp;
 use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
@@ -80,6 +81,8 @@ pub struct ClientReport {
     pub replaced_nodes: HostSet,
     /// See [`crate::systems::SystemUnderTest::warm_up_exchanges`].
     pub warm_up_exchanges: Vec<(RequestId, String)>,
+    /// See [`crate::systems::SystemUnderTest::untested_features`].
+    pub untested_features: BTreeMap<String, String>,
     /// The first response that no correct system gives.
     pub invalid_response: Option<NodePanic>,
     /// Whether an [`EndCondition`] ended the run.
@@ -145,6 +148,7 @@ pub struct ClusterSimulation {
     administrator: Option<HostId>,
     next_poll: Cell<ScenarioTime>,
     is_warmed_up: Rc<Cell<bool>>,
+    measurement_progress: Option<MeasurementProgress>,
     /// See [`SimWorkload::describes_messages`].
     pub describes_messages: bool,
     /// The next stop. Ending the run there aborts it.
@@ -182,6 +186,7 @@ impl ClusterSimulation {
             shared,
             administrator,
             next_poll: Cell::new(ScenarioTime::ZERO),
+            measurement_progress: MeasurementProgress::from_seed(spec.seed),
             describes_messages: false,
             breakpoint: RefCell::default(),
             end_condition: None,
@@ -313,6 +318,7 @@ impl ClusterSimulation {
             absences: self.shared.absences.take(),
             replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
+            untested_features: self.shared.cluster.untested_features(),
             has_ended_early: self.has_ended_early.get(),
             warm_up: self.shared.warm_up.get(),
             recovery: self.shared.recovery_limit.get(),
@@ -451,6 +457,9 @@ impl SimWorkload for ClusterSimulation {
 
     fn begin_instant(&self, now: ScenarioTime, sim_state: &SimState) -> Option<ScenarioTime> {
         self.shared.cluster.check_invariants(now);
+        if let Some(progress) = &self.measurement_progress {
+            progress.update(now, self.shared.quiet_from);
+        }
 
         // The run ends now, even if the clients have not finished.
         let quiet_from = self.shared.quiet_from;

@@ -2,10 +2,15 @@
 
 use super::client::Client;
 use super::final_requests::UsedWrites;
+use crate::plan::describe_run;
+use crate::progress::Activity;
 use crate::trace::{Event, EventKind};
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::Instant;
+use tokio::time::error::Elapsed;
 
 /// The error of a cluster that did not serve requests in time, although there were no faults.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,8 +46,12 @@ impl fmt::Display for WarmUpTimeout {
 /// duration of the steps that completed. Only a timeout of the first step is an error.
 pub(super) async fn run(client: &mut Client, used: UsedWrites, timeout: Duration) -> Result<Duration, WarmUpTimeout> {
     let started = Instant::now();
+    let activity = Activity::begin(format!(
+        "the warm-up of {}",
+        describe_run(client.host.sim_state().seed())
+    ));
 
-    let readiness = tokio::time::timeout(timeout, client.warm_up()).await;
+    let readiness = run_step(&activity, timeout, client.warm_up(&activity)).await;
     if readiness.is_err() {
         // The run must go on to report the violation.
         if has_violation(client) {
@@ -58,8 +67,19 @@ pub(super) async fn run(client: &mut Client, used: UsedWrites, timeout: Duration
     let ready_after = started.elapsed();
 
     // The cluster is ready, so a node that is slow to respond must not delay the scenario for long.
-    let trial = tokio::time::timeout(timeout, client.try_operations(used)).await;
+    let trial = run_step(&activity, timeout, client.try_operations(used, &activity)).await;
     Ok(if trial.is_ok() { started.elapsed() } else { ready_after })
+}
+
+/// Runs `step` for at most `timeout`. Its time is reported whenever it wakes, because a timer would change the run.
+async fn run_step(activity: &Activity, timeout: Duration, step: impl Future<Output = ()>) -> Result<(), Elapsed> {
+    let started = Instant::now();
+    let mut step = pin!(tokio::time::timeout(timeout, step));
+    poll_fn(|context| {
+        activity.set_position(started.elapsed(), timeout);
+        step.as_mut().poll(context)
+    })
+    .await
 }
 
 /// Returns `true` if a node has given an invalid response or has panicked.

@@ -1,11 +1,14 @@
 //! Creates the generator of a scenario for a system.
 
+use super::describe_run;
 use crate::host::lock;
+use crate::progress::Activity;
 use crate::run::{RunError, RunOptions, System};
 use crate::runner::{Capture, InProcessRunner, Runner};
 use crate::scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};
 use crate::systems::{Cluster, PromisedAvailability};
 use crate::trace::time::DurationExt;
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -30,7 +33,22 @@ pub fn declared_system(cluster: &dyn Cluster) -> DeclaredSystem {
 /// # Errors
 /// Returns an error if the system does not support the scenario, or cannot be measured.
 pub fn create_generator(input: RunInput, cluster: &dyn Cluster, runner: &dyn Runner) -> Result<Generator, RunError> {
-    Generator::new(input, declared_system(cluster), None, &|spec| measure(runner, spec))
+    create_with_progress(input, declared_system(cluster), None, &|spec| measure(runner, spec))
+}
+
+/// Calls [`Generator::new`], and reports which measurement it is waiting for.
+fn create_with_progress(
+    input: RunInput,
+    system: DeclaredSystem,
+    only_seed: Option<u64>,
+    measure: &dyn Fn(&RunSpec) -> Result<Measurement, RunError>,
+) -> Result<Generator, RunError> {
+    let activity = OnceCell::new();
+    Generator::new(input, system, only_seed, &|spec| {
+        let activity = activity.get_or_init(|| Activity::begin("measuring the system".to_owned()));
+        activity.set_step(format!("waiting for {}", describe_run(spec.seed)));
+        measure(spec)
+    })
 }
 
 /// Returns the run of one seed. Any measurements are executed in this process, and are reused by later calls.
@@ -64,7 +82,7 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
     let mut runs_by_precedence = BTreeMap::new();
     for (system, mut declared) in systems.iter().zip(declarations) {
         declared.assumptions.excluded_faults.clone_from(&excluded_by_any);
-        let generator = Generator::new(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
+        let generator = create_with_progress(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
 
         let precedence = Precedence::new(*system, &generator, input);
         runs_by_precedence.insert(precedence, generator.generate(seed)?);

@@ -4,6 +4,7 @@ mod generator;
 mod measurement;
 
 pub use generator::{create_generator, declared_system, generate, generate_for_all};
+pub(crate) use measurement::{MeasurementProgress, describe_run};
 
 use crate::clients::ClientLoadConfig;
 use crate::fault::schedule::{Fault, FaultSchedule};

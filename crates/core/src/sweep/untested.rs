@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 pub struct Untested {
     checks: StatusMap<CheckName>,
     faults: StatusMap<FaultKindId>,
+    /// The features that the system lacked in some run.
+    #[serde(skip_serializing_if = "StatusMap::is_empty")]
+    features: StatusMap<String>,
 }
 
 /// The best status so far for each item. It does not depend on the order of the seeds.
@@ -41,6 +44,10 @@ impl Untested {
                 | PropertyStatus::NotApplicable { reason } => untested(reason),
             };
             self.checks.add(*check, test_status);
+        }
+
+        for (feature, reason) in &outcome.untested_features {
+            self.features.add(feature.clone(), untested(reason));
         }
 
         // The faults of such a run are not examined.
@@ -75,6 +82,14 @@ impl Untested {
             .collect()
     }
 
+    /// Describes the features that the system lacked, one on each line.
+    pub fn describe_features(&self) -> Vec<String> {
+        self.features
+            .untested()
+            .map(|(feature, reason)| format!("{feature}: {reason}"))
+            .collect()
+    }
+
     /// Describes the kinds of fault that were never exercised, one on each line.
     pub fn describe_faults(&self) -> Vec<String> {
         self.faults
@@ -89,6 +104,10 @@ impl<T: Ord> StatusMap<T> {
         if self.0.get(&item).is_none_or(|known| tested < *known) {
             self.0.insert(item, tested);
         }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     fn untested(&self) -> impl Iterator<Item = (&T, &str)> {

@@ -195,12 +195,13 @@ fn forward_lines(pipe: ChildStdout, sender: &Sender<String>) {
     }
 }
 
-/// Returns `false` for a line of stderr that is blank or part of a backtrace, and would displace the error message.
+/// Returns `false` for a line of stderr that is blank, progress or part of a backtrace, and would displace the error
+/// message.
 fn is_worth_keeping(line: &str) -> bool {
     let is_backtrace = [" ", "stack backtrace:", "note: "]
         .iter()
         .any(|start| line.starts_with(start));
-    !is_backtrace && !line.trim().is_empty()
+    !is_backtrace && !line.starts_with(crate::progress::PREFIX) && !line.trim().is_empty()
 }
 
 fn write_line(mut pipe: impl Write, message: &impl Serialize) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use super::{FaultAssumptions, KnownFailure, ReconfigureFuture, ReconfigureRequest};
 use crate::kv::{Op, RequestId};
+use std::collections::BTreeMap;
 
 /// The limits, readiness and administration of a system. This is the supertrait of [`Cluster`](super::Cluster) and of
 /// the harness's `Service`.
@@ -16,6 +17,12 @@ pub trait SystemUnderTest {
     /// compare-and-set can replace it with a put. The default is `op` itself.
     fn adapt_operation(&self, op: Op) -> Op {
         op
+    }
+
+    /// Returns the features that the run did not test because the system turned out to lack them, such as `cas`, each with
+    /// the reason. The report of a pass lists them.
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
     }
 
     /// Returns the conditions under which the system keeps its promises, such as its number of nodes or its bound on

@@ -425,6 +425,7 @@ impl CheckInput<'_> {
             counters,
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
             untested_faults: untested_kinds(faults),
+            untested_features: self.clients.untested_features.clone(),
             coverage,
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),

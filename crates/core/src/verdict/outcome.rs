@@ -352,6 +352,9 @@ pub struct RunOutcome {
     /// The kinds of which the run should have had a fault but exercised none, each with the reason and the remedy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub untested_faults: BTreeMap<FaultKindId, String>,
+    /// The features that the system turned out to lack, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub untested_features: BTreeMap<String, String>,
     /// The hit count of each coverage point that can be observed for the system.
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of processes that met each Antithesis assertion that should be met, by message.

@@ -358,6 +358,10 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
         if parts.is_empty() { None } else { Some(parts.join("\n")) }
     }
 
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        self.service.untested_features()
+    }
+
     fn warm_up_exchanges(&self) -> Vec<(kv::RequestId, String)> {
         self.service.warm_up_exchanges()
     }

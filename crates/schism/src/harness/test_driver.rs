@@ -350,6 +350,9 @@ impl TestDriver {
             for checks in tally.untested.describe_checks() {
                 notes.push(format!("No evidence for {checks}"));
             }
+            for feature in tally.untested.describe_features() {
+                notes.push(format!("Not tested: {feature}"));
+            }
             for fault in tally.untested.describe_faults() {
                 notes.push(format!("Not tested: {fault}"));
             }

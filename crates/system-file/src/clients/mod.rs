@@ -25,6 +25,7 @@ use schism::trace::time::ScenarioTime;
 use schism::trace::{HostId, KeyScope, Role};
 use schism_core::network::ip_address::host_address;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::Future;
 use std::io;
@@ -196,6 +197,11 @@ pub trait StoreClient {
     /// Returns `false` if the store is known to lack this kind of operation.
     fn supports(&self, _op: Op) -> bool {
         true
+    }
+
+    /// Returns the features that the store turned out to lack, each with the reason.
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
     }
 
     /// Queries the status of a node, connecting from that node's own host.

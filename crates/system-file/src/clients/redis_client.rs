@@ -3,14 +3,21 @@
 //! With Sentinel, the client follows the documented procedure. It queries a sentinel for the leader and keeps its
 //! connection to that server. It queries again when the connection fails or the server reports that it is a replica.
 //! In a cluster, it follows the redirections `MOVED` and `ASK`, and keeps no map of the slots.
+//!
+//! A server needs only `GET` and `SET`. `optional_writes` and `optional_queries` find out what else it has.
+
+mod optional_queries;
+mod optional_writes;
 
 use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
     leader_or_follower, malformed_response, parse_written_value,
 };
+use optional_queries::{OptionalQueries, Query};
+use optional_writes::OptionalWrites;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
-use schism::kv::{Op, Response, Value};
+use schism::kv::{Key, Op, Response, Value};
 use schism::trace::{HostId, KeyScope};
 use schism_core::network::ip_address::host_at_address;
 use std::cell::{Cell, RefCell};
@@ -24,6 +31,9 @@ const MASTER_NAME: &str = "schism";
 
 /// The number of redirections after which an attempt is refused. Nodes that disagree about a slot redirect in a cycle.
 const MAX_REDIRECTIONS: usize = 3;
+
+/// The key on which commands are tried. No workload has so many keys, so the history is not affected.
+const TRIAL_KEY: Key = Key(999_999_999);
 
 /// A Lua script for compare-and-set. It returns whether the value matched, and the previous value.
 const CAS_SCRIPT: &str = "\
@@ -48,6 +58,8 @@ pub(crate) struct RedisClient {
     shards: RefCell<BTreeMap<HostId, u16>>,
     /// The monitor's connections, by node and port.
     status_connections: RefCell<BTreeMap<(HostId, u16), MultiplexedConnection>>,
+    optional_queries: OptionalQueries,
+    optional_writes: Rc<OptionalWrites>,
 }
 
 /// The node to which a command is sent.
@@ -78,19 +90,25 @@ struct ReplicationState {
 }
 
 impl ReplicationState {
-    fn parse(parts: &[redis::Value]) -> ReplicationState {
+    /// Returns `None` if `reply` names no role.
+    fn parse(reply: &redis::Value) -> Option<ReplicationState> {
+        let parts = reply.as_sequence()?;
         // The role is followed by the address of a replica's primary, its port, and the state of the link.
         let part = |index: usize| String::from_redis_value_ref(parts.get(index)?).ok();
-        let is_primary = part(0).as_deref() == Some("master");
+        let is_primary = match part(0)?.as_str() {
+            "master" | "leader" => true,
+            "slave" | "replica" | "follower" | "candidate" => false,
+            _ => return None,
+        };
         let primary_address = if is_primary { None } else { part(1) };
 
-        ReplicationState {
+        Some(ReplicationState {
             is_primary,
             primary: primary_address
                 .and_then(|address| address.parse().ok())
                 .map(host_at_address),
             is_connected_to_primary: part(3).as_deref() == Some("connected"),
-        }
+        })
     }
 }
 
@@ -106,6 +124,8 @@ impl RedisClient {
             is_cluster: Cell::new(None),
             shards: RefCell::default(),
             status_connections: RefCell::default(),
+            optional_queries: OptionalQueries::default(),
+            optional_writes: Rc::default(),
         }
     }
 
@@ -215,16 +235,17 @@ impl RedisClient {
     }
 
     async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
-        let parts: Vec<redis::Value> = self.query_locally(node, self.port, &cmd("ROLE")).await?;
-        let replication = ReplicationState::parse(&parts);
+        let replication = self.query_optional(node, Query::Role, ReplicationState::parse).await?;
         let status = NodeStatus {
-            role: Some(leader_or_follower(replication.is_primary)),
+            role: replication.as_ref().map(|state| leader_or_follower(state.is_primary)),
             ..NodeStatus::READY
         };
 
         if let Some(port) = self.sentinel_port {
             self.add_sentinel_status(node, port, status).await
-        } else if self.detect_cluster_mode(node).await? {
+        } else if let Some(replication) = replication
+            && self.detect_cluster_mode(node).await?
+        {
             self.add_cluster_status(node, replication, status).await
         } else {
             Ok(status)
@@ -258,15 +279,8 @@ impl RedisClient {
             return Ok(is_cluster);
         }
 
-        let info = self
-            .query_locally::<String>(node, self.port, cmd("INFO").arg("cluster"))
-            .await;
-        let is_cluster = match info {
-            Ok(info) => info.contains("cluster_enabled:1"),
-            // A server that only speaks the protocol may lack the command.
-            Err(error) if error.code().is_some() => false,
-            Err(error) => return Err(error),
-        };
+        let info = self.query_optional(node, Query::Info, parse_text).await?;
+        let is_cluster = info.is_some_and(|info| info.contains("cluster_enabled:1"));
         self.is_cluster.set(Some(is_cluster));
         Ok(is_cluster)
     }
@@ -278,7 +292,10 @@ impl RedisClient {
         replication: ReplicationState,
         status: NodeStatus,
     ) -> RedisResult<NodeStatus> {
-        let info: String = self.query_locally(node, self.port, cmd("CLUSTER").arg("INFO")).await?;
+        let parse = |reply: &redis::Value| parse_text(reply).filter(|info| info.contains("cluster_state:"));
+        let Some(info) = self.query_optional(node, Query::ClusterInfo, parse).await? else {
+            return Ok(status);
+        };
 
         let mut shards = self.shards.borrow_mut();
         let owner = replication.primary.unwrap_or(node);
@@ -296,12 +313,34 @@ impl RedisClient {
 
 impl StoreClient for RedisClient {
     fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
-        Box::pin(self.execute(invocation))
+        Box::pin(async move {
+            if invocation.op.is_write() {
+                self.detect_optional_writes(invocation).await?;
+            }
+            self.execute(invocation).await
+        })
+    }
+
+    fn supports(&self, op: Op) -> bool {
+        self.optional_writes.supports(op)
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        let mut features = self.optional_writes.describe_missing();
+        if !self.optional_queries.was_answered(Query::Role) {
+            let reason = "no node gave its role in reply to ROLE, so the leader was inferred from the writes";
+            features.insert("roles".to_owned(), reason.to_owned());
+        }
+        features
     }
 
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move { self.query_status(node).await.map_err(io::Error::other) })
     }
+}
+
+fn parse_text(reply: &redis::Value) -> Option<String> {
+    String::from_redis_value_ref(reply).ok()
 }
 
 /// Records the reply of `node` in the invocation, and parses it.
@@ -381,7 +420,6 @@ fn is_refusal(error: &RedisError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::kv::Key;
 
     #[test]
     fn only_listed_errors_are_definite() {

@@ -1,7 +1,8 @@
 //! Checks that the completion of an update agrees with its invocation.
 //!
 //! A completion repeats the arguments and fills in the parts that were nil. If it contradicts them, it is unknown which
-//! of the two was executed, and a checker that trusted either one could miss a lost write.
+//! of the two was executed, and a checker that trusted either one could miss a lost write. The value of an
+//! indeterminate completion means nothing, and has been discarded before this check.
 
 use super::edn_parser::Edn;
 use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure, reports_success};

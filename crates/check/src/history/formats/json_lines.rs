@@ -322,8 +322,13 @@ impl<'a> JsonOperation<'a> {
         let old = self.old.value(interner);
         let val = self.val.value(interner);
         let seen = self.seen.value(interner);
-        let ok = self.ok.flag("ok")?;
-        let found = self.found.flag("found")?;
+        // The results of an indeterminate operation are placeholders.
+        let result_flag = |field: &FieldValue<'_>, name| match completion {
+            CompletionType::Info => Ok(None),
+            _ => field.flag(name),
+        };
+        let ok = result_flag(&self.ok, "ok")?;
+        let found = result_flag(&self.found, "found")?;
         let written_value = || val.flatten().ok_or(LineError::Missing("val"));
 
         Ok(match self.op.text("op")? {

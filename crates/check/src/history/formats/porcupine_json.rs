@@ -209,6 +209,12 @@ fn parse_call(
     completion: CompletionType,
     interner: &mut Interner,
 ) -> Result<RegisterCall, OperationError> {
+    // The results of an indeterminate operation are placeholders.
+    let output = if completion == CompletionType::Info {
+        &Edn::Nil
+    } else {
+        output
+    };
     // A missing value is an error only for the operations that write one.
     let written = parse_value(input, "value", interner)?.ok_or(OperationError::Missing("value"));
     // A missing result is not the same as a null result.

@@ -379,6 +379,7 @@ impl HistoryBuilder {
             resolve_aliases(&mut self.history);
         }
 
+        discard_placeholders(&mut self.history.operations);
         for operation in &self.history.operations {
             check_completion(
                 &operation.f,
@@ -417,6 +418,28 @@ impl HistoryBuilder {
     }
 }
 
+/// Discards the completion values of indeterminate operations. A client that got no response often logs a placeholder such
+/// as 0 there. A value is kept only if the invocation has none, because the client may then have chosen it.
+fn discard_placeholders(operations: &mut [RawOperation]) {
+    let is_write = |operation: &RawOperation| matches!(&*operation.f, "write" | "put" | "w");
+    let reports_chosen_value = |write: &RawOperation| {
+        write.argument == Edn::Nil
+            && write.completion == CompletionType::Ok
+            && !matches!(write.result, Edn::Nil | Edn::Bool(_))
+    };
+
+    // If the other writes have their values in their invocations, nil is a value too: it deletes the key.
+    let mut writes = operations.iter().filter(|operation| is_write(operation));
+    let nil_is_value = writes.clone().any(|write| write.argument != Edn::Nil) && !writes.any(reports_chosen_value);
+
+    for operation in operations {
+        let has_value = operation.argument != Edn::Nil || (nil_is_value && is_write(operation));
+        if operation.completion == CompletionType::Info && has_value {
+            operation.result = Edn::Nil;
+        }
+    }
+}
+
 /// Aliases of operation names, each with its canonical name.
 const ALIASES: [(&str, &str); 7] = [
     ("lock", "acquire"),
@@ -432,7 +455,8 @@ const ALIASES: [(&str, &str); 7] = [
 fn resolve_aliases(history: &mut RawHistory) {
     // An `inc` without an amount that returns a number is taken to return the total. Renaming would hide this.
     let returns_total = |inc: &RawOperation| {
-        inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
+        let has_number = inc.completion != CompletionType::Info && matches!(inc.result, Edn::Integer(_));
+        inc.f.starts_with("inc") && inc.argument == Edn::Nil && has_number
     };
     history.returns_totals = history.operations.iter().any(returns_total);
 
@@ -572,7 +596,13 @@ impl KeySyntax {
             return Ok(());
         }
 
-        // A completion other than `:ok` may hold an error such as `[:timeout "n1"]`. Its pair counts as a key and a
+        if operation.completion == CompletionType::Info {
+            // The pair is a placeholder or an error.
+            operation.result = Edn::Nil;
+            return Ok(());
+        }
+
+        // A `:fail` may hold an error such as `[:timeout "n1"]`. Its pair counts as a key and a
         // value only if it is an integer followed by the argument.
         let echoes_argument = matches!(result_key, Edn::Integer(_)) && *result_value == operation.argument;
         let may_be_error = operation.completion != CompletionType::Ok && !echoes_argument;

@@ -12,6 +12,7 @@ mod free_text_in_logs;
 mod input_format_variants;
 mod out_of_order_events;
 mod state_errors;
+mod unknown_outcomes;
 
 const CONFIG: GeneratorConfig = GeneratorConfig {
     operations: 300,
