@@ -16,6 +16,8 @@ const MAX_LINE_BYTES: usize = 2000;
 const MAX_SHAPES: usize = 1000;
 /// The number of words that determine a shape.
 const SHAPE_WORDS: usize = 16;
+/// The characters other than whitespace that commonly surround a path.
+const PATH_DELIMITERS: &str = "\"'`=:,;()[]{}<>";
 /// The words in the timestamps of common log formats.
 const DATE_WORDS: [&str; 23] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed", "Thu",
@@ -62,8 +64,13 @@ pub fn wording(line: &str) -> String {
     words.join(" ")
 }
 
+/// Hashes the constant words of `line`. Absolute paths do not count, because they can show where a program is installed.
 fn line_shape(line: &str) -> u64 {
-    constant_words(line).fold(0, |hash, word| rng::hash_bytes(hash, word.as_bytes()))
+    let parts = line.split(|c: char| c.is_whitespace() || PATH_DELIMITERS.contains(c));
+    let words = parts.filter(|part| !part.starts_with('/')).flat_map(constant_words);
+    words
+        .take(SHAPE_WORDS)
+        .fold(0, |hash, word| rng::hash_bytes(hash, word.as_bytes()))
 }
 
 impl ProgramOutput {
@@ -109,6 +116,13 @@ mod tests {
                 .add_shape("12:07:45 91bc3c39 became follower at term 18")
                 .is_some()
         );
+    }
+
+    #[test]
+    fn absolute_paths_do_not_change_the_shape() {
+        let shape = line_shape("home=/usr/lib/jvm found");
+        assert_eq!(shape, line_shape("home=///opt/my-tools/java found"));
+        assert_ne!(shape, line_shape("home=/usr/lib/jvm missing"));
     }
 
     #[test]
