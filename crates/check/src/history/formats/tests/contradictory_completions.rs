@@ -26,7 +26,7 @@ fn operation(f: &str, argument: &str, kind: &str, result: &str) -> String {
 fn completion_must_repeat_the_arguments() {
     for (f, argument, kind, consistent, contradictory) in [
         ("write", "1", "ok", "\"OK\"", "2"),
-        ("write", "1", "info", ":timeout", "2"),
+        ("write", "1", "fail", ":timeout", "2"),
         ("write", "[7 1]", "ok", "[7 1]", "[7 2]"),
         ("write", "[7 1]", "fail", "[:timeout 1000]", "[8 1]"),
         ("write", "[nil 3]", "ok", "[1 3]", "[1 4]"),
