@@ -23,6 +23,7 @@ use schism_core::host::operator_commands::ADD_MEMBER;
 use schism_core::sim::AbortCause;
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -144,7 +145,8 @@ impl SystemFile {
         self.run.get_or_init(|| {
             let layout = ClusterLayout::from_host(host);
             let project_dir = self.spec.path.as_deref().and_then(Path::parent).map(Path::to_owned);
-            let hosts = Rc::new(SimulatedHosts { project_dir });
+            let data_dir = self.spec.definitions.data_dir.clone();
+            let hosts = Rc::new(SimulatedHosts { project_dir, data_dir });
             let clients = StoreClients::new(&self.spec, &layout, hosts.clone());
             let monitor = RoleMonitor::new(clients.store.clone(), self.spec.serving_nodes(&layout));
             RunState {
@@ -316,6 +318,13 @@ impl SystemUnderTest for SystemFile {
             return None;
         }
         run.monitor.describe_unready(node)
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        self.run
+            .get()
+            .map(|run| run.clients.store.untested_features())
+            .unwrap_or_default()
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {

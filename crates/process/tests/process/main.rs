@@ -7,5 +7,6 @@ mod determinism;
 mod environment;
 mod faults;
 mod limits;
+mod paths;
 mod simulation;
 mod spinning;

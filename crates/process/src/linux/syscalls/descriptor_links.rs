@@ -1,12 +1,10 @@
 //! The links in `/proc/PID/fd`. For a simulated file, the kernel's link describes the placeholder, whose inode number
 //! differs between runs.
 
-use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
+use super::{Fd, Outcome, Ptr, SyscallResult};
 use crate::linux::descriptor::OpenFile;
 use crate::linux::thread::Thread;
-use nix::libc::AT_FDCWD;
 use std::rc::Rc;
-use syscalls::Sysno;
 
 impl Thread {
     /// Returns the simulated file that a path such as `/proc/7/fd/3` names.
@@ -23,19 +21,12 @@ impl Thread {
         }
     }
 
-    /// Handles `readlink` and `readlinkat`.
-    pub(super) fn read_link(&self, call: Call) -> SyscallResult {
-        let (file, buffer, capacity) = match_call!(call, {
-            readlink(path: Ptr, buffer: Ptr, capacity: u32) => (self.linked_file(AT_FDCWD, path), buffer, capacity),
-            readlinkat(dir_fd: Fd, path: Ptr, buffer: Ptr, capacity: u32) =>
-                (self.linked_file(dir_fd, path), buffer, capacity),
-        });
-
-        let mut target = match file {
-            Some(file) => file.link_target(),
-            None if call.number == Sysno::readlinkat => return self.read_executable_link(call),
-            None => return Ok(Outcome::Passthrough),
+    pub(super) fn read_link(&self, dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32) -> SyscallResult {
+        let Some(file) = self.linked_file(dir_fd, link) else {
+            return self.read_executable_link(link, buffer, capacity);
         };
+
+        let mut target = file.link_target();
         target.truncate(capacity as usize);
         self.tracee.write_slice(buffer, target.as_bytes())?;
         Ok(Outcome::Return(target.len() as u64))

@@ -59,7 +59,7 @@ const SUCCESS: SyscallResult = Ok(Outcome::Return(0));
 /// libraries differ in how often they ask for IDs, read links or set the action for `SIGCHLD`.
 fn is_unscheduled(call: Call) -> bool {
     match_call!(call, {
-        mmap() | getuid() | geteuid() | getgid() | getegid() | readlink() | readlinkat() => true,
+        mmap() | getuid() | geteuid() | getgid() | getegid() | readlinkat() => true,
         rt_sigaction(signal: i32) => signal == libc::SIGCHLD,
         _ => false,
     })
@@ -297,6 +297,7 @@ impl Thread {
         const NULL: Ptr = 0;
         const NO_FLAGS: i32 = 0;
 
+        self.import_named_file(call)?;
         match_call!(call, {
             read() | readv() | preadv2() | recvfrom() | recvmsg() | recvmmsg() => self.read(call).await,
             write() | writev() | pwrite64() | pwritev() | pwritev2() | sendto() | sendmsg() | sendmmsg() =>
@@ -311,7 +312,11 @@ impl Thread {
 
             open() | creat() | openat() => self.open(call),
             stat() | lstat() | fstat() | newfstatat() => self.stat(call),
-            readlink() | readlinkat() => self.read_link(call),
+            readlink(link: Ptr, buffer: Ptr, capacity: i32) => self.read_link(libc::AT_FDCWD, link, buffer, capacity),
+            readlinkat(dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32) =>
+                self.read_link(dir_fd, link, buffer, capacity),
+            // These stop a thread only for `import_named_file`.
+            access() | faccessat() | faccessat2() | chdir() => Ok(Outcome::Passthrough),
             getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
