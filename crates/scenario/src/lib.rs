@@ -18,6 +18,7 @@ mod expectations;
 mod fault_assumptions;
 mod file;
 mod generate;
+mod host_settings;
 pub mod name_suggestions;
 pub mod recorded_inputs;
 mod recording;
@@ -38,6 +39,7 @@ pub use file::{NemesisOverrideError, RunInput, ScenarioError, TomlDocument, norm
 pub use generate::{
     DeclaredSystem, Generator, Measurement, MeasurementRun, Setting, SettingCoverage, SwarmConfig, SystemProfile,
 };
+pub use host_settings::{HostSettings, Hostnames, InvalidTimestamp, StartDate, Timestamp};
 pub use recording::{RecordedVerdict, Recording};
 pub use requirements::{AckScope, FailoverRule, FaultRule, RecordedLeaders, Requirements};
 pub use scenario::Scenario;

@@ -1,6 +1,6 @@
 //! The cluster, its timing and its configuration: what a scenario and each of its runs have in common.
 
-use crate::{DisplayNames, SystemExpectation};
+use crate::{DisplayNames, HostSettings, SystemExpectation};
 use schism_sim::fault::schedule::MessageChaos;
 use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::sim::SimulatorKind;
@@ -27,6 +27,9 @@ pub struct RunSettings {
     pub sim: Option<SimulatorKind>,
     /// The data centres. Nodes are numbered `n1`, `n2`, ... across all sites, in order.
     pub sites: Vec<SiteConfig>,
+    /// The roles, names and date of the hosts. They come from the system, not from the scenario.
+    #[serde(default, skip_serializing_if = "HostSettings::is_empty")]
+    pub hosts: HostSettings,
     /// One-way latencies.
     #[serde(default)]
     pub latency: LatencyConfig,
@@ -236,12 +239,20 @@ impl RunSettings {
     /// # Panics
     /// Panics if there are more than [`Topology::MAX_HOSTS`] hosts. Validation rejects such scenarios.
     pub fn topology(&self) -> Topology {
-        Topology::from_sites(self.sites.iter().map(|site| SiteSpec {
+        let mut topology = Topology::from_sites(self.sites.iter().map(|site| SiteSpec {
             name: site.name.clone(),
             nodes: site.nodes,
             has_clients: site.clients > 0,
             is_witness: site.witness,
-        }))
+        }));
+
+        let hosts = &self.hosts;
+        topology.stateless_nodes = topology.node_ids().filter(|node| hosts.is_stateless(*node)).collect();
+        topology.internal_nodes = topology.node_ids().filter(|node| !hosts.is_serving(*node)).collect();
+        if hosts.hostnames.is_some() {
+            topology.dns_names = topology.node_ids().map(|node| (node, hosts.hostname(node))).collect();
+        }
+        topology
     }
 
     /// Returns the one-way latency between two hosts.

@@ -137,6 +137,8 @@ pub(crate) enum RequestError {
     InvalidUrl { url: String, error: InvalidUri },
     #[error("`{0}` does not start with http:// and a host")]
     NotHttp(Uri),
+    #[error("the built-in client does not support https://")]
+    Https,
     #[error(transparent)]
     UnusableUrl(hyper::http::Error),
     #[error("`{0}` is not an HTTP method")]
@@ -150,7 +152,10 @@ impl RequestError {
     pub(crate) fn field(&self) -> &'static str {
         match self {
             RequestError::Placeholder { field, .. } => field,
-            RequestError::InvalidUrl { .. } | RequestError::NotHttp(_) | RequestError::UnusableUrl(_) => "url",
+            RequestError::InvalidUrl { .. }
+            | RequestError::NotHttp(_)
+            | RequestError::Https
+            | RequestError::UnusableUrl(_) => "url",
             RequestError::InvalidMethod(_) => "method",
             RequestError::InvalidHeader { .. } => "headers",
         }
@@ -294,6 +299,9 @@ impl RequestParts<'_> {
         let url: Uri = url_text
             .parse()
             .map_err(|error| RequestError::InvalidUrl { url: url_text, error })?;
+        if url.scheme_str() == Some("https") {
+            return Err(RequestError::Https);
+        }
         let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
             return Err(RequestError::NotHttp(url));
         };

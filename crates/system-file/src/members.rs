@@ -3,7 +3,6 @@
 //! As an operator would, this stops a node once it has been removed, and gives it an empty disk. To add the node, it
 //! starts the node and repeats the command until that succeeds, or does the two in the opposite order.
 
-use schism::harness::ClusterLayout;
 use schism::host::Host;
 use schism::systems::{ReconfigureRequest, ReconfigureResult};
 use schism::trace::{HostId, HostSet};
@@ -103,13 +102,13 @@ impl Members {
     }
 
     /// Returns the next node to add or remove: one that is in doubt, or else a missing voter, or else a surplus member.
-    fn next_peer(&self, nodes: &[HostId], voters: HostSet) -> Option<HostId> {
+    fn next_peer(&self, nodes: HostSet, voters: HostSet) -> Option<HostId> {
         let is_in_doubt =
             |node: &HostId| matches!(self.absence(*node), Some(Absence::Leaving | Absence::Joining { .. }));
         let is_missing = |node: &HostId| self.absence(*node).is_some() && voters.contains(*node);
         let is_surplus = |node: &HostId| self.absence(*node).is_none() && !voters.contains(*node);
 
-        let all = || nodes.iter().copied();
+        let all = || nodes.iter();
         all()
             .find(is_in_doubt)
             .or_else(|| all().find(is_missing))
@@ -138,11 +137,11 @@ impl Members {
     /// Takes steps towards the requested voters until one fails. A step with an unknown outcome is completed first, so at
     /// most one node is ever in doubt. With `adds_first`, a node starts only once it has been added.
     pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, adds_first: bool) -> ReconfigureResult {
-        let nodes = ClusterLayout::from_host(request.client).nodes();
         let node = request.node;
         let sim_state = request.client.sim_state();
+        let nodes = sim_state.with_active_faults(|active| active.topology().member_nodes());
 
-        while let Some(peer) = self.next_peer(&nodes, request.change.members.voters) {
+        while let Some(peer) = self.next_peer(nodes, request.change.members.voters) {
             // The command that adds or removes `peer` runs on `node`, which must be a member and remain one.
             let is_running = sim_state.with_active_faults(|active| active.process_state(node) == ProcessState::Running);
             let remains_member = node != peer && self.absence(node).is_none();

@@ -5,6 +5,7 @@ use crate::http_spec::{RequestError, RequestParts};
 use crate::spec::{CommandSpec, SetupScope, SystemSpec};
 use hyper::Uri;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions};
+use schism::scenario::HostSettings;
 use schism::trace::{HostId, HostSet};
 use schism_core::network::ip_address::host_address;
 use schism_process::DATA_DIR;
@@ -21,10 +22,11 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Returns the placeholders that describe the second node of a command.
-pub(crate) fn peer_parameters(peer: HostId) -> [(String, String); 3] {
+pub(crate) fn peer_parameters(peer: HostId, hosts: &HostSettings) -> [(String, String); 4] {
     [
         ("peer_node", peer.to_string()),
         ("peer_number", peer.0.to_string()),
+        ("peer_hostname", hosts.hostname(peer)),
         ("peer_address", host_address(peer).to_string()),
     ]
     .map(|(name, value)| (name.to_owned(), value))
@@ -151,7 +153,9 @@ impl Operator {
         match step.per {
             SetupScope::Node => is_selected(&node),
             SetupScope::Cluster => {
-                let leader = self.layout.initial_leader(definitions.initial_leader);
+                let leader = self
+                    .layout
+                    .initial_leader(definitions.initial_leader, &definitions.hosts);
                 [leader].into_iter().chain(self.layout.nodes()).find(is_selected) == Some(node)
             }
         }
@@ -195,7 +199,7 @@ impl Operator {
             removed,
             ..self.spec.definitions.clone()
         };
-        definitions.parameters.extend(peer_parameters(peer));
+        definitions.parameters.extend(peer_parameters(peer, &definitions.hosts));
         self.run(&self.spec.commands[name], node, definitions).await
     }
 
@@ -228,7 +232,7 @@ impl Operator {
         let placeholders = definitions.placeholders(node, &self.layout, |_| DATA_DIR.to_owned());
         let placeholders = placeholders.expect("lists were validated");
         let (request, url) = parts.build(&placeholders)?;
-        let Some(server) = find_node(self.layout.nodes(), &url) else {
+        let Some(server) = find_node(self.layout.nodes(), &definitions.hosts, &url) else {
             return Err(CommandError::UnknownHost(url));
         };
 

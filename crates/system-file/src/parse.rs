@@ -1,16 +1,23 @@
 //! Reads and validates system files. Each error has a line and a remedy.
 
+mod hosts;
+
 use crate::SystemFileError;
-use crate::http_spec::{BodyCondition, HttpSpec, RequestParts, RequestTemplate, with_operation};
+use crate::http_spec::{BodyCondition, HttpSpec, RequestError, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
 use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
 use schism::check::CheckName;
-use schism::harness::{ClusterLayout, InitialLeader, ListDefinition, NodeSelection, PlaceholderDefinitions, Program};
+use schism::harness::{
+    ClusterLayout, InitialLeader, ListDefinition, NodeGroup, NodeSelection, PlaceholderDefinitions, Program,
+};
 use schism::kv::{Key, Op};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::system_names::split_parameters;
-use schism::scenario::{FaultAssumptions, KnownFailure, SystemExpectation, TomlDocument, find_built_in, size_limits};
+use schism::scenario::{
+    FaultAssumptions, HostSettings, Hostnames, KnownFailure, SystemExpectation, TomlDocument, find_built_in,
+    size_limits,
+};
 use schism::trace::HostId;
 use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 use schism_process::{DATA_DIR, PlaceholderError, Placeholders, TEMP_DIR};
@@ -26,10 +33,14 @@ use toml::de::DeValue;
 
 /// The maximum of any duration, in milliseconds: one day.
 const MAX_DURATION_MS: u64 = 86_400_000;
+/// The size of the largest cluster that a system file can describe.
+const MAX_NODES: u16 = 15;
 /// The placeholders of HTTP requests.
 const OPERATION_PLACEHOLDERS: [&str; 3] = ["key", "value", "expected"];
 const FORMAT_HELP: &str = "docs/reference/system-files.md describes the fields";
 const NAME_HELP: &str = "use letters, digits, `-` and `_`";
+const TLS_HELP: &str = "give clients a port with plain http://, or write an adapter that uses TLS; the nodes may use \
+                        TLS among themselves";
 const LIST_HELP: &str = r#"write a list, such as command = ["./server", "--port", "8080"] or refused = [503]"#;
 
 type Value<'a> = Spanned<DeValue<'a>>;
@@ -70,6 +81,12 @@ struct Fields {
     process: Vec<Program>,
     #[serde(default)]
     serving_nodes: NodeSelection,
+    #[serde(default)]
+    stateless_nodes: Vec<u16>,
+    hostnames: Option<Hostnames>,
+    /// Parsed separately, so that a value of any type gets the same remedy.
+    #[serde(rename = "date")]
+    _date: Option<IgnoredAny>,
     #[serde(default)]
     setup: Vec<CommandSpec>,
     #[serde(default)]
@@ -190,7 +207,9 @@ fn example_placeholders(definitions: &PlaceholderDefinitions) -> Placeholders {
 fn is_built_in_placeholder(name: &str) -> bool {
     let of_node = example_placeholders(&PlaceholderDefinitions::default());
     let is_of_node = of_node.expand(&format!("{{{name}}}")).is_ok();
-    let is_of_peer = peer_parameters(HostId(1)).iter().any(|(known, _)| known == name);
+    let is_of_peer = peer_parameters(HostId(1), &HostSettings::default())
+        .iter()
+        .any(|(known, _)| known == name);
     is_of_node || is_of_peer || OPERATION_PLACEHOLDERS.contains(&name)
 }
 
@@ -245,11 +264,14 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Deserializes the document and applies the defaults. `path` is that of the file, unless it is embedded.
     fn parse_spec(&self, path: Option<PathBuf>) -> Checked<SystemSpec> {
+        self.reject_own_workload()?;
+
         let fields: Fields = self.document.deserialize(self.root)?;
         let directory = path.as_deref().and_then(Path::parent);
         let protocol = self.parse_protocol(directory)?;
 
         let definitions = PlaceholderDefinitions {
+            hosts: self.parse_hosts(&fields)?,
             parameters: parameter_texts(fields.parameters),
             lists: self.parse_lists()?,
             initial_leader: fields.initial_leader,
@@ -259,6 +281,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         };
 
         let mut assumptions = fields.assumptions;
+        assumptions.nodes.retain(|size| *size >= definitions.hosts.min_nodes());
         if fields.single_node {
             assumptions.nodes = vec![1];
         }
@@ -286,6 +309,29 @@ impl<'v, 'a> Parser<'v, 'a> {
             commands: fields.commands,
             path,
         })
+    }
+
+    /// Rejects the ways in which a file may try to replace the clients with a program of its own.
+    fn reject_own_workload(&self) -> Checked {
+        let problem = "a workload program of your own is not supported";
+        let help = "schism chooses the operations, so that it can check them; to send them with your own client, use \
+                    `kind = \"adapter\"` in [protocol]; to set their number and mix, use [workload] in a scenario";
+
+        for (key, _) in entries(Some(self.root)) {
+            if matches!(key.get_ref().as_ref(), "workload" | "client" | "clients") {
+                return self.error_at_key(key, problem, help);
+            }
+        }
+
+        let Some(protocol) = field(self.root, "protocol") else {
+            return Ok(());
+        };
+        match field(protocol, "kind").and_then(|kind| kind.get_ref().as_str()) {
+            Some("workload" | "program" | "command" | "script" | "exec" | "custom" | "none") => {
+                self.error_at(protocol, "kind", problem, help)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn protocol(&self) -> &'v Value<'a> {
@@ -328,6 +374,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
         match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
             Some("http") => self.document.deserialize(settings).map(ClientProtocol::Http),
+            Some("https") => self.error_at(table, "kind", RequestError::Https.to_string(), TLS_HELP),
             Some("etcd") => self.document.deserialize(settings).map(ClientProtocol::Etcd),
             Some("nats") => self.document.deserialize(settings).map(ClientProtocol::Nats),
             Some("redis") => self.document.deserialize(settings).map(ClientProtocol::Redis),
@@ -445,6 +492,10 @@ impl<'v, 'a> Parser<'v, 'a> {
                 format!("`{name}` selects no node"),
                 "list numbers from 1, such as [1, 2]",
             ),
+            NodeSelection::Group(NodeGroup::Stateless) if elements(field(self.root, "stateless_nodes")).is_empty() => {
+                let help = "declare them at the top of the file, as in stateless_nodes = [4, 5]";
+                self.error_at(table, name, "there are no stateless nodes", help)
+            }
             _ => Ok(()),
         }
     }
@@ -470,7 +521,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
         let example_peer = HostId(1);
         let mut with_peer = placeholders.clone();
-        for (name, value) in peer_parameters(example_peer) {
+        for (name, value) in peer_parameters(example_peer, &spec.definitions.hosts) {
             with_peer = with_peer.with(&name, value);
         }
 
@@ -537,7 +588,7 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
         let FaultAssumptions { nodes, .. } = self.document.deserialize(table)?;
-        if nodes.is_empty() || nodes.iter().any(|size| !(1..=15).contains(size)) {
+        if nodes.is_empty() || nodes.iter().any(|size| !(1..=MAX_NODES).contains(size)) {
             return self.error_at(
                 table,
                 "nodes",
@@ -682,13 +733,17 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_command(process)?;
         self.check_range(process, "after_ms", 0, MAX_DURATION_MS)?;
         self.check_nodes(process, "nodes")?;
+        self.check_nodes(process, "first_start_nodes")?;
+        if field(process, "first_start_args").is_none() {
+            self.reject_fields(process, &["first_start_nodes"], "a process without `first_start_args`")?;
+        }
         if let Some(name) = field(process, "name")
             && !name.get_ref().as_str().is_some_and(Placeholders::is_name)
         {
             return self.error_at(process, "name", "invalid name of a process", NAME_HELP);
         }
 
-        for list in ["command", "follower_args", "join_args"] {
+        for list in ["command", "follower_args", "join_args", "first_start_args"] {
             for word in elements(field(process, list)) {
                 self.check_text(word, placeholders)?;
             }
@@ -868,6 +923,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
         let url = match parts.build(placeholders) {
             Ok((_, url)) => url,
+            Err(error @ RequestError::Https) => return self.error_at(table, "url", error.to_string(), TLS_HELP),
             Err(error) => {
                 return match error.field() {
                     "headers" => self.error_at(header_table, "headers", error.to_string(), FORMAT_HELP),
@@ -881,7 +937,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             Ok(node) => url.host() == Some(node.as_str()),
             Err(_) => false,
         };
-        let node_placeholders = ["{address}", "{node}", "{first}"];
+        let node_placeholders = ["{address}", "{node}", "{hostname}", "{first}", "{first_hostname}"];
         if !node_placeholders.into_iter().any(expands_to_url_host) {
             return self.error_at(table, "url", "the host of the URL is not a node", example);
         }

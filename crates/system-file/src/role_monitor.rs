@@ -87,9 +87,16 @@ impl RoleMonitor {
         }
 
         self.update_problem(node, &result);
-        if let Ok(status) = result {
-            self.update_status(sim_state, node, status);
+        let Ok(status) = result else { return };
+
+        // A gateway reports the role of whichever member it forwards to.
+        if sim_state.with_active_faults(|active| active.topology().stateless_nodes.contains(node)) {
+            self.statuses
+                .borrow_mut()
+                .insert(node, NodeStatus { role: None, ..status });
+            return;
         }
+        self.update_status(sim_state, node, status);
     }
 
     fn update_problem(&self, node: HostId, result: &io::Result<NodeStatus>) {

@@ -17,7 +17,8 @@ use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{RunSettings, is_system_file};
 use schism::systems::{
-    Deployment, FaultAssumptions, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties,
+    Deployment, FaultAssumptions, HostSettings, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest,
+    SystemProperties,
 };
 use schism_core::host::operator_commands::ADD_MEMBER;
 use schism_core::sim::AbortCause;
@@ -292,6 +293,10 @@ impl Service for SystemFile {
 impl SystemUnderTest for SystemFile {
     fn assumptions(&self) -> FaultAssumptions {
         self.spec.assumptions.clone()
+    }
+
+    fn hosts(&self) -> HostSettings {
+        self.spec.definitions.hosts.clone()
     }
 
     fn known_failures(&self) -> Vec<KnownFailure> {

@@ -232,6 +232,13 @@ impl SystemSpec {
             .collect()
     }
 
+    /// Returns `true` if clients can learn which member leads. Gateways hide that.
+    fn members_report_roles(&self) -> bool {
+        let hosts = &self.definitions.hosts;
+        let has_member = |numbers: &Vec<u16>| numbers.iter().any(|number| !hosts.is_stateless(HostId(*number)));
+        self.protocol.reports_roles() && hosts.serving_nodes.as_ref().is_none_or(has_member)
+    }
+
     /// Returns the properties of the system.
     pub fn properties(&self) -> SystemProperties {
         SystemProperties {
@@ -246,7 +253,7 @@ impl SystemSpec {
             reads_consume: self.protocol.is_queue(),
             // etcd 3.4 reports the term of its last applied entry, and the epoch of Redis is that of a sentinel.
             has_unique_terms: matches!(self.protocol, ClientProtocol::Adapter(_)),
-            must_fail_over: self.protocol.reports_roles() && !self.single_node && self.failover,
+            must_fail_over: self.members_report_roles() && !self.single_node && self.failover,
             deduplicates_requests: false,
             capabilities: SystemCapabilities {
                 disks: true,

@@ -4,7 +4,9 @@
 //! which it was opened.
 
 use nix::sched::{CloneFlags, setns, unshare};
+use nix::unistd::sethostname;
 use schism::trace::HostId;
+use schism_core::fault::topology::Topology;
 use schism_core::network::ip_address::host_address;
 use std::fs::File;
 use std::io::{self, Write};
@@ -18,10 +20,30 @@ pub(crate) const MTU: u16 = 1500;
 /// The length of the network prefix. All hosts are on the same link.
 const PREFIX_LEN: u8 = 16;
 
+/// The namespaces that give one host its network and its name.
+struct HostNamespaces {
+    network: File,
+    uts: File,
+}
+
+impl HostNamespaces {
+    fn from_current_thread() -> io::Result<HostNamespaces> {
+        Ok(HostNamespaces {
+            network: File::open("/proc/thread-self/ns/net")?,
+            uts: File::open("/proc/thread-self/ns/uts")?,
+        })
+    }
+
+    fn enter(&self) -> nix::Result<()> {
+        setns(&self.uts, CloneFlags::CLONE_NEWUTS)?;
+        setns(&self.network, CloneFlags::CLONE_NEWNET)
+    }
+}
+
 /// The network namespaces of all hosts except `HostId::WORLD`.
 pub(crate) struct NetworkNamespaces {
-    original: File,
-    hosts: Vec<File>,
+    original: HostNamespaces,
+    hosts: Vec<HostNamespaces>,
 }
 
 impl NetworkNamespaces {
@@ -32,16 +54,20 @@ impl NetworkNamespaces {
     ///
     /// # Panics
     /// Panics if the thread that creates a namespace panics.
-    pub(crate) fn new(hosts: usize) -> io::Result<(NetworkNamespaces, Vec<SyncDevice>)> {
+    pub(crate) fn new(topology: &Topology) -> io::Result<(NetworkNamespaces, Vec<SyncDevice>)> {
+        // A thread could not return to the machine's UTS namespace, which belongs to another user namespace.
+        unshare(CloneFlags::CLONE_NEWUTS)?;
+
         let mut networks = NetworkNamespaces {
-            original: File::open("/proc/self/ns/net")?,
+            original: HostNamespaces::from_current_thread()?,
             hosts: Vec::new(),
         };
         let mut devices = Vec::new();
 
-        for id in (1..=hosts as u16).map(HostId) {
+        for id in topology.all_hosts().iter() {
+            let name = topology.dns_name(id).to_owned();
             // Use a separate thread so that a partial failure leaves no thread in the wrong namespace.
-            let result = std::thread::spawn(move || create_namespace(id))
+            let result = std::thread::spawn(move || create_namespace(id, &name))
                 .join()
                 .expect("creating a namespace does not panic");
             let (namespace, device) = result?;
@@ -59,9 +85,9 @@ impl NetworkNamespaces {
     /// # Panics
     /// Panics if the thread cannot return to its original namespace, because it would then act on the wrong host.
     pub(crate) fn run_in_namespace<T>(&self, host: HostId, task: impl FnOnce() -> T) -> io::Result<T> {
-        setns(&self.hosts[host.index() - 1], CloneFlags::CLONE_NEWNET)?;
+        self.hosts[host.index() - 1].enter()?;
         let result = task();
-        setns(&self.original, CloneFlags::CLONE_NEWNET).expect("a thread may return to its own namespace");
+        self.original.enter().expect("a thread may return to its own namespace");
         Ok(result)
     }
 
@@ -76,8 +102,11 @@ impl NetworkNamespaces {
     }
 }
 
-/// Moves the calling thread into a new namespace with a TUN device and an address.
-fn create_namespace(id: HostId) -> io::Result<(File, SyncDevice)> {
+/// Moves the calling thread into new namespaces with a host name, a TUN device and an address.
+fn create_namespace(id: HostId, name: &str) -> io::Result<(HostNamespaces, SyncDevice)> {
+    unshare(CloneFlags::CLONE_NEWUTS)?;
+    sethostname(name).map_err(|error| with_context("cannot set a host name", &error))?;
+
     unshare(CloneFlags::CLONE_NEWNET).map_err(|error| with_context("cannot create a network namespace", &error))?;
     let device = DeviceBuilder::new()
         .name(DEVICE_NAME)
@@ -91,7 +120,7 @@ fn create_namespace(id: HostId) -> io::Result<(File, SyncDevice)> {
          link set {DEVICE_NAME} mtu {MTU} addrgenmode none up\n\
          addr add {address}/{PREFIX_LEN} dev {DEVICE_NAME}\n"
     ))?;
-    Ok((File::open("/proc/thread-self/ns/net")?, device))
+    Ok((HostNamespaces::from_current_thread()?, device))
 }
 
 /// Returns an I/O error that prefixes `error` with `context`.

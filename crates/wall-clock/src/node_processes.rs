@@ -120,8 +120,12 @@ impl NodeProcesses {
         Ok(())
     }
 
-    fn start_process(&self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {
-        let spec = &self.specs[spec_index];
+    fn start_process(&mut self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {
+        // Taking the arguments leaves none for a restart.
+        let first_start_args = std::mem::take(&mut self.specs[spec_index].first_start_args);
+        let mut spec = self.specs[spec_index].clone();
+        spec.command.extend(first_start_args);
+
         let to_error = |error: io::Error| match error.kind() {
             io::ErrorKind::NotFound => NodeProcessError::NotInstalled {
                 message: spec.missing_message.clone(),
@@ -134,7 +138,7 @@ impl NodeProcesses {
         };
 
         let output = File::create(log_path(&self.data_dir, spec_index)).map_err(to_error)?;
-        let spawned = networks.run_in_namespace(self.host, || spawn(spec, &self.data_dir, output));
+        let spawned = networks.run_in_namespace(self.host, || spawn(&spec, &self.data_dir, output));
         spawned.flatten().map_err(to_error)
     }
 

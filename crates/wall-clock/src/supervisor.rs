@@ -24,6 +24,7 @@ use schism_core::fault::active_faults::Topology;
 use schism_core::fault::schedule::IneffectiveFault;
 use schism_core::host::event_recorder::EventRecorder;
 use schism_core::host::sim_state::{SimState, SimStateConfig};
+use schism_core::network::ip_address::hosts_file;
 use schism_core::sim::{SimWorkload, SimulationSpec};
 use schism_system_file::clients::StoreClients;
 use schism_system_file::clients::adapter::RESPONSE_TIMEOUT;
@@ -166,8 +167,10 @@ async fn set_up<'a>(
     let topology = &plan.spec.topology;
     let layout = ClusterLayout::new(settings);
 
+    mount_hosts_file(topology).map_err(|error| RealRunError::Harness(format!("cannot replace /etc/hosts: {error}")))?;
+
     // Every host except `HostId::WORLD` gets a namespace, and the router connects them.
-    let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
+    let (networks, devices) = NetworkNamespaces::new(topology).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
     let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency).map_err(RealRunError::Network)?;
@@ -202,6 +205,14 @@ async fn set_up<'a>(
         operator,
     };
     Ok((driver, cluster))
+}
+
+/// Makes the names of the hosts resolve. Only the processes of this run see the mount.
+fn mount_hosts_file(topology: &Topology) -> std::io::Result<()> {
+    let path = Path::new(DATA_ROOT).join("hosts");
+    std::fs::write(&path, hosts_file(topology))?;
+    mount(Some(&path), "/etc/hosts", None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
+    Ok(())
 }
 
 fn spawn_router_thread(router: Arc<PacketRouter>) {
@@ -271,6 +282,7 @@ fn build_sim_state(spec: &SimulationSpec) -> Result<Arc<SimState>, RealRunError>
         .with_real_time(std::time::Instant::now());
     let config = SimStateConfig {
         seed: spec.seed,
+        start_date: spec.start_date,
         latency: spec.latency.clone(),
         active_faults: spec
             .initial_fault_state()

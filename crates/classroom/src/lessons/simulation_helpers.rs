@@ -98,6 +98,7 @@ impl SimulationBuilder {
             host_names,
             node_count: self.hosts.len(),
             sites,
+            ..Topology::default()
         }
     }
 
@@ -120,6 +121,7 @@ impl SimulationBuilder {
             latency: sim::SimulationSpec::latency_matrix(&topology, |_, _| latency),
             baseline: MessageChaos::default(),
             crash_model: Default::default(),
+            start_date: None,
             schedule: FaultSchedule { faults: self.faults },
             patterns: Default::default(),
             message_faults: None,

@@ -6,6 +6,7 @@ mod debugging;
 #[path = "../cli/exit.rs"]
 mod exit;
 mod fake_store;
+mod hosts;
 mod http;
 mod operator;
 mod replays;

@@ -69,19 +69,19 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
     (three_commits + shared.failover).min(MAX_REQUEST_TIMEOUT)
 }
 
-/// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
+/// Runs the admin client on `host` until the run ends. Initially, all nodes that are not stateless are voters.
 ///
 /// Each iteration compares the members that the faults request with those that the cluster has confirmed, and sends
 /// one request if they differ, or if a member has a new disk and must be added again.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
-    let all_nodes = host
+    let member_nodes = host
         .sim_state()
-        .with_active_faults(|active| active.topology().all_nodes());
+        .with_active_faults(|active| active.topology().member_nodes());
     let timeout = request_timeout(&shared);
     // The current members, if they are known.
-    let mut confirmed = Some(Members::from_voters(all_nodes));
+    let mut confirmed = Some(Members::from_voters(member_nodes));
     let mut targets = TargetRotation {
-        nodes: all_nodes.iter().collect(),
+        nodes: member_nodes.iter().collect(),
         hint: None,
     };
 
@@ -115,7 +115,7 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 
         // The request may take effect even if it is never confirmed, so the members are unknown until it succeeds.
         confirmed = None;
-        let removed = all_nodes.difference(change.members.nodes());
+        let removed = member_nodes.difference(change.members.nodes());
         record_started_change(&shared, removed, change.replaced, host.scenario_time());
 
         match response.await {

@@ -1,13 +1,15 @@
 //! Executes a run in a simulator, and passes its output to the checks.
 
+mod certificate_hint;
 mod failure_detection;
 
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
 use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
-use crate::scenario::RunSpec;
+use crate::scenario::{HostSettings, RunSpec};
 use crate::sim::{SimulationError, SimulatorKind, simulate_while};
 use crate::systems::{ExecutorRequirement, SystemProperties};
 use crate::verdict::{checks, process_failures};
+use std::borrow::Cow;
 use std::rc::Rc;
 
 /// The ways in which a caller can take part in a run.
@@ -86,6 +88,7 @@ fn simulate_and_check(
     hooks: RunHooks<'_>,
 ) -> Result<CompletedRun, RunError> {
     let cluster = &target.cluster;
+    let spec = &*with_hosts(spec, cluster.hosts())?;
     let mut plan = plan_for_system(spec, &cluster.properties());
 
     let is_interactive = hooks.customers.is_some();
@@ -113,7 +116,7 @@ fn simulate_and_check(
     if !matches!(simulated, Err(SimulationError::Aborted(..))) {
         check_external_failure(target)?;
     }
-    let (mut output, history) = simulated?;
+    let (mut output, history) = simulated.map_err(|error| certificate_hint::add_to(error, spec.settings.hosts.date))?;
     // The checks need the schedule as it was executed.
     plan.spec.schedule = std::mem::take(&mut output.schedule);
 
@@ -124,6 +127,18 @@ fn simulate_and_check(
     check_external_failure(target)?;
     process_failures::check_blame(&run.outcome.violations, &refused_calls)?;
     Ok(CompletedRun { attempts, ..run })
+}
+
+/// Returns `spec` with the hosts that the system has `declared`. It may have been generated or recorded for another.
+fn with_hosts(spec: &RunSpec, declared: HostSettings) -> Result<Cow<'_, RunSpec>, RunError> {
+    if spec.settings.hosts == declared {
+        return Ok(Cow::Borrowed(spec));
+    }
+
+    let mut spec = spec.clone();
+    spec.settings.hosts.adopt(declared);
+    spec.validate()?;
+    Ok(Cow::Owned(spec))
 }
 
 /// Returns the plan of `spec`, with the simulator and the time to recover that the system needs.

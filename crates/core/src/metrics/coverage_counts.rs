@@ -137,13 +137,14 @@ impl<'a> CoverageTracker<'a> {
 
     /// Returns `true` if `host` is partitioned from a majority in at least one direction.
     fn is_partitioned_from_majority(&self, host: HostId) -> bool {
-        let others = self.node_ids().filter(|other| *other != host);
+        let members = self.spec.topology.member_nodes();
+        let others = members.iter().filter(|other| *other != host);
         let unreachable = others
             .filter(|other| {
                 self.active.link_state(host, *other).partitioned || self.active.link_state(*other, host).partitioned
             })
             .count();
-        2 * unreachable > self.nodes.len() - 1
+        2 * unreachable > members.len()
     }
 
     fn observe(&mut self, event: &Event) {
@@ -188,10 +189,14 @@ impl<'a> CoverageTracker<'a> {
         node.has_used_disk |= lost_writes > 0;
         node.is_powered_off = node.has_used_disk;
 
-        let off = self.nodes.iter().filter(|node| node.is_powered_off).count();
-        let majority = self.node_ids().count() / 2 + 1;
+        let members = self.spec.topology.member_nodes();
+        let off: HostSet = members
+            .iter()
+            .filter(|member| self.nodes[member.index()].is_powered_off)
+            .collect();
+        let majority = members.len() / 2 + 1;
         self.hit_if(
-            self.nodes[index].is_powered_off && off == majority,
+            off.contains(HostId(index as u16)) && off.len() == majority,
             CoveragePoint::PowerLostOnMajority,
         );
     }

@@ -140,7 +140,7 @@ fn has_removal(run: &CompletedRun) -> bool {
 fn has_wiped_majority(run: &CompletedRun) -> bool {
     let wipes = run.trace.events.iter().filter(|event| event.kind == EventKind::Wipe);
     let wiped: HostSet = wipes.map(|event| event.host).collect();
-    wiped.is_majority_of(run.plan.spec.topology.all_nodes())
+    wiped.is_majority_of(run.plan.spec.topology.member_nodes())
 }
 
 fn has_expired_session(run: &CompletedRun) -> bool {

@@ -19,6 +19,7 @@ pub fn declared_system(cluster: &dyn Cluster) -> DeclaredSystem {
     let properties = cluster.properties();
     DeclaredSystem {
         assumptions: cluster.assumptions(),
+        hosts: cluster.hosts(),
         election_ms: properties.election_timeout.map(Duration::whole_millis),
         promises_failover: properties.availability == PromisedAvailability::WithMajority,
         has_disks: properties.capabilities.disks,
@@ -64,9 +65,10 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
     let mut runs_by_precedence = BTreeMap::new();
     for (system, mut declared) in systems.iter().zip(declarations) {
         declared.assumptions.excluded_faults.clone_from(&excluded_by_any);
+        let min_nodes = declared.hosts.min_nodes();
         let generator = Generator::new(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
 
-        let precedence = Precedence::new(*system, &generator, input);
+        let precedence = Precedence::new(*system, min_nodes, &generator, input);
         runs_by_precedence.insert(precedence, generator.generate(seed)?);
     }
 
@@ -77,6 +79,8 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
 /// The order of systems, of which the greatest determines the run that all of them execute.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Precedence {
+    /// The smallest cluster that has all stateless nodes of the system.
+    min_nodes: u16,
     /// The time of a failover, if it is unusually long.
     slow_failover_ms: Option<u64>,
     /// The position among the registered systems.
@@ -85,12 +89,13 @@ struct Precedence {
 }
 
 impl Precedence {
-    fn new(system: System, generator: &Generator, input: &RunInput) -> Precedence {
+    fn new(system: System, min_nodes: u16, generator: &Generator, input: &RunInput) -> Precedence {
         // Small differences do not count, so that the usual systems get the run of the default one.
         let usual_ms = USUAL_FAILOVER_ELECTIONS * input.settings().timing.election_max_ms;
         let failover_ms = generator.profile().and_then(|profile| profile.failover_ms);
 
         Precedence {
+            min_nodes,
             slow_failover_ms: failover_ms.filter(|ms| *ms > usual_ms),
             registration: Reverse(System::all().iter().position(|registered| *registered == system)),
             system,

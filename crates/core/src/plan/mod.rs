@@ -60,6 +60,7 @@ fn simulation_spec(spec: &RunSpec) -> SimulationSpec {
 
     SimulationSpec {
         seed: spec.seed,
+        start_date: settings.hosts.date.map(|date| date.timestamp().since_epoch),
         simulator: settings.simulator(),
         tick: settings.timing.tick(),
         duration: settings.timing.duration(),

@@ -36,7 +36,7 @@ use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-pub use schism_scenario::{BootstrapPolicy, FaultAssumptions, KnownFailure};
+pub use schism_scenario::{BootstrapPolicy, FaultAssumptions, HostSettings, KnownFailure};
 pub use system_under_test::SystemUnderTest;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.

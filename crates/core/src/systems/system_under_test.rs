@@ -1,6 +1,6 @@
 //! The optional behaviour that a built-in system and a user's service declare in the same way.
 
-use super::{FaultAssumptions, KnownFailure, ReconfigureFuture, ReconfigureRequest};
+use super::{FaultAssumptions, HostSettings, KnownFailure, ReconfigureFuture, ReconfigureRequest};
 use crate::kv::{Op, RequestId};
 
 /// The limits, readiness and administration of a system. This is the supertrait of [`Cluster`](super::Cluster) and of
@@ -22,6 +22,11 @@ pub trait SystemUnderTest {
     /// clock drift. The default scenario generates no others.
     fn assumptions(&self) -> FaultAssumptions {
         FaultAssumptions::default()
+    }
+
+    /// Returns the nodes that are stateless, and the host names and the date that programs see.
+    fn hosts(&self) -> HostSettings {
+        HostSettings::default()
     }
 
     /// Returns the failures that a sweep or test counts without failing, so that it goes on to find others.

@@ -5,6 +5,9 @@
 //! cannot reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and
 //! clocks, and every pair communicates in both directions with normal latency and loss. Effects too small to trigger a
 //! timeout, such as slight latency or realistic clock drift, are ignored.
+//!
+//! Only members count towards a majority. If clients send their requests to other nodes, such as gateways, one of those
+//! must be connected to it in the same way.
 
 use super::data_loss::loss_times;
 use crate::check::leader_tenures::{LeaderTenure, tenures};
@@ -45,6 +48,8 @@ struct Connectivity {
     /// Every voter set requested so far. A membership change takes time and may never complete, so any of them may be
     /// in effect.
     voters: Vec<HostSet>,
+    /// The nodes through which clients can be served.
+    entry_points: HostSet,
 }
 
 /// A majority whose nodes are all connected to each other.
@@ -444,11 +449,20 @@ impl Connectivity {
             clients.push((client, if reaches_leaders { nodes } else { HostSet::EMPTY }));
         }
 
+        // The same holds for a gateway, which is a client of the members.
+        let mut entry_points = topology.serving_nodes();
+        for gateway in topology.stateless_nodes.iter() {
+            if reachable_hosts(gateway, leaders, is_link_healthy) != leaders {
+                entry_points.remove(gateway);
+            }
+        }
+
         Connectivity {
             from: health.now,
             links,
             clients,
             voters: voters.to_vec(),
+            entry_points,
         }
     }
 
@@ -471,6 +485,7 @@ impl Connectivity {
             links,
             clients,
             voters: later.voters.clone(),
+            entry_points: self.entry_points.intersection(other.entry_points),
         }
     }
 
@@ -518,7 +533,7 @@ impl Connectivity {
     /// keeps that node and recurses without the nodes that it cannot reach.
     fn find_majority_in(&self, nodes: HostSet, sets_left: &mut u32) -> Option<HostSet> {
         *sets_left = sets_left.checked_sub(1)?;
-        if !is_majority(nodes, &self.voters) {
+        if !is_majority(nodes, &self.voters) || nodes.intersection(self.entry_points).is_empty() {
             return None;
         }
 

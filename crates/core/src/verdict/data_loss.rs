@@ -24,7 +24,8 @@ impl DataLoss {
     pub(super) fn new(spec: &SimulationSpec, output: &SimOutput, replaced: HostSet) -> DataLoss {
         let damaged = damaged_nodes(spec, &output.trace);
         let stopped: HostSet = damaged.iter().filter(|node| has_exited(output, *node)).collect();
-        let has_intact_quorum = has_quorum_without(stopped.union(replaced), &output.trace);
+        let has_intact_quorum =
+            has_quorum_without(stopped.union(replaced), spec.topology.member_nodes(), &output.trace);
         DataLoss {
             damaged,
             stopped,
@@ -101,9 +102,9 @@ fn sole_founder(trace: &Trace) -> Option<HostId> {
     (!is_replicated).then_some(founder)
 }
 
-/// Returns whether the nodes other than `lost` are a majority of every set of voters that may be in effect at the end
+/// Returns whether the `members` other than `lost` are a majority of every set of voters that may be in effect at the end
 /// of the run.
-fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
+fn has_quorum_without(lost: HostSet, members: HostSet, trace: &Trace) -> bool {
     if lost.is_empty() {
         return true;
     }
@@ -111,11 +112,10 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
         return false;
     }
 
-    let all: HostSet = trace.node_ids().collect();
-    let intact = all.difference(lost);
+    let intact = members.difference(lost);
     let configurations = final_configurations(trace);
     if configurations.is_empty() {
-        return intact.is_majority_of(all);
+        return intact.is_majority_of(members);
     }
     configurations
         .iter()

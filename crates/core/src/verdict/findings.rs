@@ -131,7 +131,7 @@ impl Finding for UnservingNode {
     }
 }
 
-/// An outage of a connected majority, and the fault of its leader that may have caused it.
+/// An outage of a connected majority, and a circumstance that may explain it.
 #[derive(Debug, thiserror::Error)]
 #[error("{outage}; {cause}")]
 pub(super) struct ExplainedOutage {

@@ -208,16 +208,30 @@ impl CheckInput<'_> {
         ready_time
     }
 
-    /// Adds to the certificate of an outage that the leader had a disk fault throughout, if it did.
+    /// Adds to the certificate of an outage that the leader had a disk fault throughout, if it did, and the roles of
+    /// the nodes, if they differ.
     fn explain_outage(&self, certificate: &mut Certificate) {
         let Some(from) = certificate.since else { return };
         let Some(until) = certificate.at else { return };
 
-        let cause = connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from, until);
-        if let Some(cause) = cause {
+        let faulty_leader =
+            connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from, until);
+        for cause in [faulty_leader, self.describe_roles()].into_iter().flatten() {
             let outage = certificate.finding.clone();
             certificate.finding = ExplainedOutage { outage, cause }.into();
         }
+    }
+
+    /// Says which nodes were counted as members, unless all nodes are alike.
+    fn describe_roles(&self) -> Option<String> {
+        let topology = &self.plan.spec.topology;
+        if !topology.stateless_nodes.is_empty() {
+            return Some(format!("the members are {}", topology.member_nodes()));
+        }
+        if topology.internal_nodes.is_empty() {
+            return None;
+        }
+        Some("every node counts as a member, so list any gateway in `stateless_nodes` in the system file".to_owned())
     }
 
     /// Returns the clients that must be served under a fault that never ends, or `None` if there is no such fault, the

@@ -38,6 +38,7 @@ fn sim_config(duration: Duration) -> SimulationSpec {
         latency: vec![Duration::from_millis(1); topology.host_count() * topology.host_count()],
         baseline: MessageChaos::default(),
         crash_model: Default::default(),
+        start_date: None,
         schedule: FaultSchedule { faults: Vec::new() },
         patterns: Default::default(),
         message_faults: None,

@@ -578,6 +578,7 @@ prop_compose! {
 
         let settings = RunSettings {
             sim,
+            hosts: Default::default(),
             snapshot_entries: None,
             retained_entries: None,
             entries_per_message: None,

@@ -104,6 +104,7 @@ fn single_node_spec() -> SimulationSpec {
 
     SimulationSpec {
         seed: 0,
+        start_date: None,
         simulator: SimulatorKind::Fast,
         tick: Duration::from_millis(1),
         duration: STARTUP_TIMEOUT,

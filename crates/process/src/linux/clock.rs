@@ -7,7 +7,6 @@
 //! and the span since the Unix epoch for the wall clock.
 
 use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedPage, WALL_CLOCKS};
-use schism_sim::clock::interpose;
 use schism_sim::host::Host;
 use schism_trace::rng;
 use schism_trace::time::{DurationExt, LocalTime};
@@ -122,7 +121,7 @@ impl Clock {
             .host
             .sim_state()
             .with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
-        let boot_since_epoch = interpose::simulated_start_time() + self.created_at.since_start() - self.initial_uptime;
+        let boot_since_epoch = self.host.sim_state().start_date() + self.created_at.since_start() - self.initial_uptime;
         Duration::from_nanos(boot_since_epoch.whole_nanos().saturating_add_signed(step_ns))
     }
 

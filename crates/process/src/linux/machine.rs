@@ -23,8 +23,7 @@ use nix::unistd::Pid;
 use rand::Rng;
 use schism_sim::host::Host;
 use schism_sim::host::inspection::{HostPrograms, ProcessInfo};
-use schism_sim::network::ip_address::host_address;
-use schism_trace::HostId;
+use schism_sim::network::ip_address::hosts_file;
 use schism_trace::rng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,16 +68,6 @@ impl TimedRandom {
     }
 }
 
-/// Returns the contents of `/etc/hosts`, which lists all simulated hosts.
-fn hosts_file(host: &Host) -> String {
-    let sim_state = host.sim_state();
-    let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
-    let hosts: String = ids
-        .map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id)))
-        .collect();
-    format!("127.0.0.1 localhost\n{hosts}")
-}
-
 /// The simulated kernel of a host.
 pub(super) struct Machine {
     pub host: Host,
@@ -106,7 +95,8 @@ impl Machine {
         const SCHEDULING_STREAM: u64 = 0;
         const ENTROPY_STREAM: u64 = 1;
 
-        let sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
+        let topology = host.sim_state().with_active_faults(|active| active.topology().clone());
+        let sandbox = Sandbox::new(topology.dns_name(host.id()), &hosts_file(&topology))?;
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox
             .outside_path(WRITABLE_ROOT)

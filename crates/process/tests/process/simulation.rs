@@ -153,6 +153,7 @@ impl Run {
 
         SimulationSpec {
             seed: self.seed,
+            start_date: None,
             simulator: SimulatorKind::Fast,
             tick,
             duration: end.since_start(),

@@ -158,6 +158,11 @@ pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> Vali
     }
 
     match input {
+        RunInput::Scenario(scenario) if !scenario.settings.hosts.is_empty() => invalid(
+            path!["hosts"],
+            "a scenario cannot describe the hosts",
+            "move these fields to the top of the system file",
+        ),
         RunInput::Scenario(scenario) => validate_scenario(scenario),
         RunInput::Recording(recording) => {
             validate_system_name(path!["explicit", "system"], &recording.system, systems)?;
@@ -207,6 +212,7 @@ fn validate_swarm(swarm: &SwarmConfig) -> ValidationResult {
 pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
     validate_name_and_title(settings)?;
     validate_sites(settings)?;
+    validate_hosts(settings)?;
     validate_timing(settings)?;
     validate_latency(settings)?;
     validate_storage(settings)?;
@@ -215,6 +221,20 @@ pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
 
     for (system, expectation) in &settings.expect {
         validate_expectation(system, expectation, Some(&settings.sites))?;
+    }
+    Ok(())
+}
+
+fn validate_hosts(settings: &RunSettings) -> ValidationResult {
+    let nodes = settings.topology().node_count;
+    let min_nodes = settings.hosts.min_nodes();
+    if nodes < min_nodes.into() {
+        let stateless = &settings.hosts.stateless_nodes;
+        return invalid(
+            path!["sites"],
+            format!("the system declares `stateless_nodes = {stateless:?}`, but the scenario has {nodes} nodes"),
+            format!("use a scenario with at least {min_nodes} nodes"),
+        );
     }
     Ok(())
 }
@@ -665,11 +685,11 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     if nemesis
         .patterns
         .iter()
-        .any(|pattern| topology.node_count < pattern.min_nodes())
+        .any(|pattern| topology.member_nodes().len() < pattern.min_nodes())
     {
         return invalid(
             field_path("patterns"),
-            "patterns need at least three nodes",
+            "patterns need at least three nodes that are members",
             "add nodes, or remove `patterns`",
         );
     }

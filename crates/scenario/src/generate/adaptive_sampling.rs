@@ -141,7 +141,8 @@ impl Scenario {
         let has_usual_size = usize::from(profile.usual_nodes()) == self.settings.topology().node_count;
         let responds_in_time = profile.min_timeout_ms() <= 2 * timing.attempt_timeout_ms;
         let recovers_in_time = recovery_ms <= MAX_FAILOVERS * timing.election_max_ms;
-        if !(has_usual_size && responds_in_time && recovers_in_time) {
+        let has_only_members = profile.stateless_count == 0;
+        if !(has_usual_size && has_only_members && responds_in_time && recovers_in_time) {
             return false;
         }
 
@@ -180,13 +181,17 @@ impl AdaptiveSampler<'_> {
         self.scenario.settings.topology().node_count
     }
 
+    fn member_count(&self) -> usize {
+        self.scenario.settings.topology().member_nodes().len()
+    }
+
     fn client_count(&self) -> u64 {
         self.scenario.settings.client_sites().len() as u64
     }
 
     /// Returns the failover time that the system's elections and restarts need.
     fn measured_failover_ms(&self) -> u64 {
-        let election_ms = if self.node_count() > 1 {
+        let election_ms = if self.member_count() > 1 {
             self.profile.failover_ms.or(self.profile.election_ms).unwrap_or(0)
         } else {
             0
@@ -225,7 +230,7 @@ impl AdaptiveSampler<'_> {
         }
 
         // A system that never seems to wait may still have timeouts, which no measurement shows.
-        if self.node_count() > 1 && self.configuration.has(Setting::LongTimeouts) {
+        if self.member_count() > 1 && self.configuration.has(Setting::LongTimeouts) {
             return min_ms * self.sampler.uniform_between(2, 4);
         }
         min_ms
@@ -503,7 +508,7 @@ impl AdaptiveSampler<'_> {
 
     /// Sometimes damages a file of the leader, if the system tolerates that.
     fn sample_corruption(&mut self, until_ms: u64) {
-        let applies = self.profile.assumptions.tolerates_corruption && self.node_count() > 2;
+        let applies = self.profile.assumptions.tolerates_corruption && self.member_count() > 2;
         if !applies || !self.sampler.one_in(2) {
             return;
         }
@@ -525,12 +530,13 @@ impl AdaptiveSampler<'_> {
         let can_change_members =
             profile.commands.iter().any(|name| name == ADD_MEMBER) && profile.tolerates(FaultKindId::Membership);
         let can_wipe = profile.assumptions.tolerates_disk_loss && profile.tolerates(FaultKindId::Wipe);
-        let applies = self.node_count() >= 3 && (can_change_members || can_wipe);
+        let applies = self.member_count() >= 3 && (can_change_members || can_wipe);
         if !applies || self.sampler.one_in(3) {
             return;
         }
 
-        let mut others = self.node_targets();
+        let members = self.scenario.settings.topology().member_nodes();
+        let mut others: Vec<Target> = members.iter().map(Target::from).collect();
         let index = self.sampler.uniform_between(0, others.len() as u64 - 1) as usize;
         let target = others.remove(index);
 
@@ -680,7 +686,7 @@ impl AdaptiveSampler<'_> {
     /// Samples the patterns of a run. Depending on the configuration, they are a subset of the scenario's `own`
     /// patterns and the general ones, random sequences, or both. A system with fast elections may just keep `own`.
     fn sample_patterns(&mut self, own: Vec<FaultPattern>) -> Vec<FaultPattern> {
-        let nodes = self.node_count();
+        let nodes = self.member_count();
 
         // The general patterns are slow. A system that elects leaders quickly gets many more elections without them.
         let keeps_own = self.configuration.has(Setting::Patterns) && self.scenario.suits_elections_of(self.profile);
@@ -726,7 +732,7 @@ impl AdaptiveSampler<'_> {
             patterns.push(FaultPattern::PowerLossAfterDiskFault);
         }
 
-        let nodes = self.node_count();
+        let nodes = self.member_count();
         let has_elections = self.profile.failover_ms.is_some();
         patterns.retain(|pattern| pattern.min_nodes() <= nodes && (has_elections || !pattern.needs_election()));
         patterns

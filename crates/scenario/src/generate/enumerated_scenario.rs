@@ -52,6 +52,17 @@ pub(super) fn check_kinds(
     Err(ScenarioError::without_location(&settings.name, problem, help))
 }
 
+/// Checks that `bound` does not take a member and a stateless node for interchangeable.
+pub(super) fn check_symmetry(settings: &RunSettings, bound: &ScheduleBound) -> Result<(), ScenarioError> {
+    if !bound.symmetric || settings.hosts.stateless_nodes.is_empty() {
+        return Ok(());
+    }
+
+    let problem = format!("cannot enumerate {bound}: members and stateless nodes are not interchangeable");
+    let help = "remove `symmetric`".to_owned();
+    Err(ScenarioError::without_location(&settings.name, problem, help))
+}
+
 /// Returns a scenario with one site and one client for each node of `bound`, and without the faults of `base`.
 fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile) -> Scenario {
     let mut scenario = Scenario::new(base.settings.clone(), base.workload.clone());

@@ -79,8 +79,9 @@ fn declared_profile(
         return Err(ScenarioError::without_location(&scenario.settings.name, problem, help));
     }
 
-    // The usual size is the one that is closest to the scenario's. It comes first, and is always kept.
-    let scenario_size = scenario.settings.topology().node_count as u16;
+    // The usual size is the one whose number of members is closest to the scenario's. It comes first, and is always kept.
+    let stateless_count = system.hosts.stateless_nodes.len() as u16;
+    let scenario_size = scenario.settings.topology().node_count as u16 + stateless_count;
     sizes.sort_by_key(|nodes| (nodes.abs_diff(scenario_size), *nodes));
     sizes.dedup();
 
@@ -90,6 +91,7 @@ fn declared_profile(
 
     Ok(SystemProfile {
         assumptions,
+        stateless_count,
         election_ms: system.election_ms,
         promises_failover: system.promises_failover,
         // A program may sync too rarely for a short run to show it.

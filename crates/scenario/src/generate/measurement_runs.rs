@@ -64,7 +64,7 @@ impl MeasurementRun {
         let MeasurementRun::Failover(earlier_runs) = self else {
             return None;
         };
-        let can_isolate = profile.usual_nodes() > 1 && !profile.outage_kinds().is_empty();
+        let can_isolate = profile.usual_members() > 1 && !profile.outage_kinds().is_empty();
         if !can_isolate {
             return None;
         }

@@ -21,7 +21,7 @@ pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_profile::SystemProfile;
 
-use crate::{FaultAssumptions, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScheduleBound};
+use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScheduleBound};
 use materialize::materialize;
 use schism_sim::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ use std::fmt::Display;
 pub struct DeclaredSystem {
     /// The conditions under which it keeps its promises.
     pub assumptions: FaultAssumptions,
+    /// The roles, names and date of its hosts.
+    pub hosts: HostSettings,
     /// Its maximum election timeout in milliseconds, if it does not use the scenario's.
     pub election_ms: Option<u64>,
     /// Whether it promises to serve while a majority of its nodes is connected.
@@ -74,6 +76,8 @@ impl Generator {
         only_seed: Option<u64>,
         measure: &dyn Fn(&RunSpec) -> Result<Measurement, E>,
     ) -> Result<Generator, E> {
+        input.settings_mut().hosts.adopt(system.hosts.clone());
+
         let RunInput::Scenario(scenario) = &mut input else {
             return Ok(Generator {
                 input,
@@ -89,8 +93,13 @@ impl Generator {
             nemesis.excluded_kinds.clone_from(excluded);
         }
 
+        if let Some(swarm) = &mut scenario.swarm {
+            swarm.nodes = swarm.nodes.map(|nodes| nodes.max(system.hosts.min_nodes()));
+        }
+
         if let Some(bound) = &scenario.enumerate {
             check_size(&scenario.settings, bound.nodes, &system.assumptions.nodes)?;
+            enumerated_scenario::check_symmetry(&scenario.settings, bound)?;
             enumerated_scenario::check_kinds(&scenario.settings, bound, &system.assumptions.excluded_faults)?;
         }
 

@@ -15,6 +15,9 @@ const MIN_TIMEOUT_LATENCIES: u64 = 8;
 pub struct SystemProfile {
     /// The declared assumptions. Their `nodes` are the sizes that the scenario permits too, with the usual one first.
     pub assumptions: FaultAssumptions,
+    /// The number of stateless nodes, which is the same at every size.
+    #[serde(default)]
+    pub stateless_count: u16,
     /// The declared maximum election timeout, if the system does not use the scenario's.
     pub election_ms: Option<u64>,
     /// Whether the system promises to serve while a majority of its nodes is connected.
@@ -52,6 +55,11 @@ impl SystemProfile {
         self.assumptions.nodes[0]
     }
 
+    /// Returns the number of members in a cluster of the usual size.
+    pub(super) fn usual_members(&self) -> u16 {
+        self.usual_nodes().saturating_sub(self.stateless_count)
+    }
+
     /// Returns the shortest time that a client should wait for a response, or 0 if the latency is unknown.
     pub(super) fn min_timeout_ms(&self) -> u64 {
         MIN_TIMEOUT_LATENCIES * self.latency_ms.unwrap_or(0)
@@ -71,7 +79,7 @@ impl SystemProfile {
 
     /// Returns the promised property that only a long outage of a node exercises, if there is one.
     pub fn property_of_long_outages(&self) -> Option<CheckName> {
-        let applies = self.promises_failover && self.usual_nodes() > 2 && !self.outage_kinds().is_empty();
+        let applies = self.promises_failover && self.usual_members() > 2 && !self.outage_kinds().is_empty();
         applies.then_some(CheckName::ConnectedMajority)
     }
 

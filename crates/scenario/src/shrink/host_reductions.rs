@@ -66,6 +66,12 @@ fn retain_hosts(
     keeps_client: impl Fn(usize) -> bool,
 ) -> Option<RunSpec> {
     let old = base.settings.topology();
+
+    // The system assigns roles by number, so renumbering could turn a stateless node into a member.
+    if !old.stateless_nodes.is_empty() && !(0..old.node_count).all(&keeps_node) {
+        return None;
+    }
+
     let mut smaller = base.clone();
     let sites = &mut smaller.settings.sites;
 

@@ -1,7 +1,7 @@
 //! The nodes and timing of a run, as a service's nodes and clients can look them up.
 
 use crate::host::Host;
-use crate::scenario::RunSettings;
+use crate::scenario::{HostSettings, RunSettings};
 use crate::trace::HostId;
 use serde::Deserialize;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -24,7 +24,7 @@ pub enum InitialLeader {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(
     untagged,
-    expecting = r#"expected "all", "first", "followers", or a list of numbers such as [1, 2]"#
+    expecting = r#"expected "all", "first", "followers", "members", "stateless", or a list of numbers such as [1, 2]"#
 )]
 pub enum NodeSelection {
     /// A group that has a name.
@@ -41,8 +41,12 @@ pub enum NodeGroup {
     All,
     /// The initial leader.
     First,
-    /// All other nodes.
+    /// All other members.
     Followers,
+    /// The nodes that count towards a majority.
+    Members,
+    /// The nodes that do not.
+    Stateless,
 }
 
 impl Default for NodeSelection {
@@ -53,11 +57,13 @@ impl Default for NodeSelection {
 
 impl NodeSelection {
     /// Returns whether `node` is selected in a cluster whose initial leader is `first`.
-    pub fn contains(&self, node: HostId, first: HostId) -> bool {
+    pub fn contains(&self, node: HostId, first: HostId, hosts: &HostSettings) -> bool {
         match self {
             NodeSelection::Group(NodeGroup::All) => true,
             NodeSelection::Group(NodeGroup::First) => node == first,
-            NodeSelection::Group(NodeGroup::Followers) => node != first,
+            NodeSelection::Group(NodeGroup::Followers) => node != first && !hosts.is_stateless(node),
+            NodeSelection::Group(NodeGroup::Members) => !hosts.is_stateless(node),
+            NodeSelection::Group(NodeGroup::Stateless) => hosts.is_stateless(node),
             NodeSelection::Numbers(numbers) => numbers.contains(&node.0),
         }
     }
@@ -108,16 +114,17 @@ impl ClusterLayout {
         self.sites.concat()
     }
 
-    /// Returns the node that `rule` selects.
-    pub fn initial_leader(&self, rule: InitialLeader) -> HostId {
+    /// Returns the member that `rule` selects. Stateless nodes do not count towards the size of a site.
+    pub fn initial_leader(&self, rule: InitialLeader, hosts: &HostSettings) -> HostId {
+        let mut sites = self.sites.clone();
+        for nodes in &mut sites {
+            nodes.retain(|node| !hosts.is_stateless(*node));
+        }
+
+        let candidates = sites.iter().rev().filter(|nodes| !nodes.is_empty());
         let site = match rule {
-            InitialLeader::LargestSite => self.sites.iter().rev().max_by_key(|nodes| nodes.len()),
-            InitialLeader::SmallestSite => self
-                .sites
-                .iter()
-                .rev()
-                .filter(|nodes| !nodes.is_empty())
-                .min_by_key(|nodes| nodes.len()),
+            InitialLeader::LargestSite => candidates.max_by_key(|nodes| nodes.len()),
+            InitialLeader::SmallestSite => candidates.min_by_key(|nodes| nodes.len()),
         };
         site.map_or(HostId(1), |nodes| nodes[0])
     }

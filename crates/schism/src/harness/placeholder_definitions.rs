@@ -1,6 +1,7 @@
 //! The values that the commands and files of a node can refer to.
 
 use super::cluster_layout::{ClusterLayout, InitialLeader, NodeSelection};
+use crate::scenario::HostSettings;
 use crate::time::DurationExt;
 use crate::trace::{HostId, HostSet};
 use schism_core::network::ip_address::host_address;
@@ -39,6 +40,8 @@ pub struct PlaceholderDefinitions {
     pub parameters: BTreeMap<String, String>,
     /// The lists, by name.
     pub lists: BTreeMap<String, ListDefinition>,
+    /// The host names and the stateless nodes.
+    pub hosts: HostSettings,
     /// The rule that determines `{first}`.
     pub initial_leader: InitialLeader,
     /// The value of `{dir}`, to which the paths of the program and its script are relative. `None` is the working
@@ -65,8 +68,10 @@ impl PlaceholderDefinitions {
         let first = self.first(node, layout);
         let without_lists = |node: HostId| {
             let mut placeholders = Placeholders::new(node, &data_dir(node))
+                .with("hostname", self.hosts.hostname(node))
                 .with("dir", self.directory().display())
                 .with("first", host_address(first))
+                .with("first_hostname", self.hosts.hostname(first))
                 .with("node_count", members.len())
                 .with("quorum", members.len() / 2 + 1)
                 .with("heartbeat_ms", layout.heartbeat.whole_millis())
@@ -78,13 +83,13 @@ impl PlaceholderDefinitions {
             placeholders
         };
 
-        // A list expands its item once for each selected member, with the placeholders of that member.
+        // A list expands its item once for each selected node, with the placeholders of that node.
         let mut placeholders = without_lists(node);
         for (name, list) in &self.lists {
             let mut items = Vec::new();
-            for &member in &members {
-                if self.selects(&list.nodes, member, layout) {
-                    items.push(without_lists(member).expand(&list.item)?);
+            for listed in self.remaining_nodes(layout) {
+                if self.selects(&list.nodes, listed, layout) {
+                    items.push(without_lists(listed).expand(&list.item)?);
                 }
             }
 
@@ -96,10 +101,20 @@ impl PlaceholderDefinitions {
 
     /// Returns whether `selection` contains `node`.
     pub fn selects(&self, selection: &NodeSelection, node: HostId, layout: &ClusterLayout) -> bool {
-        selection.contains(node, layout.initial_leader(self.initial_leader))
+        selection.contains(
+            node,
+            layout.initial_leader(self.initial_leader, &self.hosts),
+            &self.hosts,
+        )
     }
 
     fn members(&self, layout: &ClusterLayout) -> Vec<HostId> {
+        let mut nodes = self.remaining_nodes(layout);
+        nodes.retain(|node| !self.hosts.is_stateless(*node));
+        nodes
+    }
+
+    fn remaining_nodes(&self, layout: &ClusterLayout) -> Vec<HostId> {
         layout
             .nodes()
             .into_iter()
@@ -114,7 +129,7 @@ impl PlaceholderDefinitions {
             candidates.retain(|member| *member != node);
         }
 
-        let initial = layout.initial_leader(self.initial_leader);
+        let initial = layout.initial_leader(self.initial_leader, &self.hosts);
         if candidates.contains(&initial) {
             return initial;
         }

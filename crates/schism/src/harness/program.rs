@@ -8,8 +8,8 @@ use schism_core::fault::active_faults::ProcessState;
 use schism_core::sim::AbortCause;
 use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, TEMP_DIR, last_lines};
 use serde::Deserialize;
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::rc::Rc;
@@ -49,6 +49,12 @@ pub struct Program {
     /// The nodes of a system file on which the program runs.
     #[serde(default)]
     pub nodes: NodeSelection,
+    /// Additional arguments for the first start in a run. A node that restarts, even with a new disk, does not get them.
+    #[serde(default)]
+    first_start_args: Vec<String>,
+    /// The nodes that get `first_start_args`.
+    #[serde(default)]
+    first_start_nodes: NodeSelection,
     /// Additional arguments for a node that joins an existing cluster.
     #[serde(default)]
     join_args: Vec<String>,
@@ -104,6 +110,8 @@ impl StopSignal {
 pub struct ExpandedProgram {
     /// The program and its arguments.
     pub command: Vec<String>,
+    /// The arguments to append at the first start, and at no other.
+    pub first_start_args: Vec<String>,
     /// The delay between the start of the node and the start of this program.
     pub delay: Duration,
     /// The environment variables.
@@ -134,6 +142,16 @@ pub enum ProgramError {
         description: String,
     },
 }
+
+/// A program that is ready to start on one host.
+struct PreparedProgram {
+    command: Command,
+    first_start_args: Vec<String>,
+}
+
+/// The programs that a host has started in this run, on any disk, each by its name and its unexpanded command.
+#[derive(Default)]
+struct StartedPrograms(RefCell<BTreeSet<(Option<String>, Vec<String>)>>);
 
 /// The state of a host's programs that outlives its processes.
 #[derive(Default)]
@@ -227,19 +245,19 @@ impl Program {
         let guard = StopGuard {
             record: host.run_local(),
         };
-        let Some(command) = self.prepare(host) else { return };
+        let Some(prepared) = self.prepare(host) else { return };
         let mut fault_state = self.name.as_ref().map(|name| host.watch_named_process(name));
         host.sleep(Duration::from_millis(self.after_ms)).await;
 
         // Faults can target a program apart from its node only if it has a name.
         let Some(state) = &mut fault_state else {
-            let child = self.spawn(&command, host);
+            let child = self.spawn(&prepared, host);
             return self.supervise(&child, host, &guard).await;
         };
 
         // After a fault has killed the program, start it again when that fault ends.
         while state.wait_for(|state| !state.is_down()).await.is_ok() {
-            let child = self.spawn(&command, host);
+            let child = self.spawn(&prepared, host);
             tokio::select! {
                 biased;
                 () = apply_faults(&child, state) => {}
@@ -256,7 +274,7 @@ impl Program {
     /// # Errors
     /// Returns a description with the last output of the program, unless that exits with 0 in time.
     pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), ProgramError> {
-        let Some(command) = self.prepare(host) else {
+        let Some(PreparedProgram { command, .. }) = self.prepare(host) else {
             // `prepare` has ended the run, so there is no result to return.
             return std::future::pending().await;
         };
@@ -283,7 +301,7 @@ impl Program {
     }
 
     /// Returns the command for `host`, or ends the run if there is none.
-    fn prepare(&self, host: &Host) -> Option<Command> {
+    fn prepare(&self, host: &Host) -> Option<PreparedProgram> {
         super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
 
         // A simulated program sees the project's directory at a fixed path. The directory of an embedded system file is
@@ -323,11 +341,21 @@ impl Program {
             host.sim_state().abort(AbortCause::MissingRequirement, reason);
             return None;
         }
-        Some(command)
+        Some(PreparedProgram {
+            command,
+            first_start_args: program.first_start_args,
+        })
     }
 
-    /// Starts `command`, and keeps its output for the case that the cluster does not become ready.
-    fn spawn(&self, command: &Command, host: &Host) -> Child {
+    /// Starts the program, and keeps its output for the case that the cluster does not become ready.
+    fn spawn(&self, prepared: &PreparedProgram, host: &Host) -> Child {
+        let started = host.run_local::<StartedPrograms>();
+        let is_first_start = started.0.borrow_mut().insert((self.name.clone(), self.command.clone()));
+
+        let mut command = prepared.command.clone();
+        if is_first_start {
+            command = command.args(&prepared.first_start_args);
+        }
         let child = command.spawn(host);
 
         let name = self.name.as_ref().unwrap_or(&self.command[0]);
@@ -400,6 +428,12 @@ impl Program {
         let mut command = self.expand_words(&words, &placeholders)?;
         self.resolve_paths(&mut command);
 
+        // A node that joins must not found another cluster, even if it has never run.
+        let mut first_start_args = Vec::new();
+        if !self.definitions.is_joining && self.definitions.selects(&self.first_start_nodes, node, layout) {
+            first_start_args = self.expand_args(&self.first_start_args, &placeholders)?;
+        }
+
         let remedy = match &self.install {
             Some(install) => format!("to install it: {install}"),
             None => "build or install it, or correct its path".to_owned(),
@@ -407,31 +441,43 @@ impl Program {
         Ok(ExpandedProgram {
             missing_message: format!("program `{}` not found or not executable; {remedy}", command[0]),
             command,
+            first_start_args,
             delay: Duration::from_millis(self.after_ms),
             env: expand_values(&self.env, &placeholders)?,
             files: expand_values(&self.files, &placeholders)?,
         })
     }
 
-    /// Expands the program and its arguments. An argument may become several, or none.
+    /// Expands the program and its arguments.
     fn expand_words(&self, words: &[&String], placeholders: &Placeholders) -> Result<Vec<String>, PlaceholderError> {
         let Some((program, args)) = words.split_first() else {
             return Ok(Vec::new());
         };
 
         let mut command = vec![placeholders.expand(program)?];
+        command.extend(self.expand_args(args.iter().copied(), placeholders)?);
+        Ok(command)
+    }
+
+    /// Expands arguments, each of which may become several, or none.
+    fn expand_args<'a>(
+        &self,
+        args: impl IntoIterator<Item = &'a String>,
+        placeholders: &Placeholders,
+    ) -> Result<Vec<String>, PlaceholderError> {
+        let mut words = Vec::new();
         for arg in args {
             let expanded = placeholders.expand(arg)?;
             // A parameter without a value stands for no argument, so that it can be an optional flag.
             let is_omitted = expanded.is_empty() && !arg.is_empty();
 
             if self.definitions.is_argument_list(arg) {
-                command.extend(expanded.split_whitespace().map(str::to_owned));
+                words.extend(expanded.split_whitespace().map(str::to_owned));
             } else if !is_omitted {
-                command.push(expanded);
+                words.push(expanded);
             }
         }
-        Ok(command)
+        Ok(words)
     }
 
     /// Makes the paths of the program and of its script absolute, because a node runs in its data directory.

@@ -13,8 +13,8 @@ use crate::run::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, R
 use crate::scenario::{RunSettings, RunSpec, SweepTolerance};
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
-    AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
-    ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
+    AttemptFuture, AttemptResult, Cluster, FaultAssumptions, HostSettings, KnownFailure, OperationAttempt,
+    OperationText, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
 use crate::time::ScenarioTime;
 use crate::trace::HostId;
@@ -330,6 +330,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 impl<S: Service> SystemUnderTest for ServiceCluster<S> {
     fn assumptions(&self) -> FaultAssumptions {
         self.service.assumptions()
+    }
+
+    fn hosts(&self) -> HostSettings {
+        self.service.hosts()
     }
 
     fn known_failures(&self) -> Vec<KnownFailure> {

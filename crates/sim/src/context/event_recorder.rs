@@ -8,7 +8,7 @@
 use super::livelock_detection::LivelockDetector;
 use crate::mutex::lock;
 use schism_trace::time::{DurationExt, ScenarioTime, TrueTime};
-use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
+use schism_trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageId, Role, Trace};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
@@ -71,6 +71,8 @@ struct Log {
     roles: BTreeMap<(HostId, KeyScope), (Role, u64)>,
     /// Whether any host has ever reported a role.
     has_roles: bool,
+    /// The nodes that cannot be the leader.
+    stateless_nodes: HostSet,
     /// The running node that last acknowledged a client's write.
     last_writer: Option<HostId>,
     write_ack_count: u64,
@@ -127,6 +129,12 @@ impl EventRecorder {
             real_start: None,
             scenario_start_ns: AtomicU64::new(0),
         }
+    }
+
+    /// Declares the nodes that are never taken for the leader.
+    pub(crate) fn with_stateless_nodes(self, nodes: HostSet) -> EventRecorder {
+        lock(&self.log).stateless_nodes = nodes;
+        self
     }
 
     /// Keeps scenario time at 0 until [`EventRecorder::end_warm_up`] is called.
@@ -405,7 +413,12 @@ impl EventRecorder {
         let log = lock(&self.log);
         if !log.has_roles {
             let writer = log.last_writer?;
-            return Some(forwarding_target(&log.trace, writer).unwrap_or(writer));
+            let nodes: HostSet = log.trace.node_ids().collect();
+            let members = nodes.difference(log.stateless_nodes);
+            if log.stateless_nodes.contains(writer) {
+                return busiest_member(&log.trace, members);
+            }
+            return Some(forwarding_target(&log.trace, members, writer).unwrap_or(writer));
         }
 
         log.roles
@@ -428,28 +441,40 @@ impl EventRecorder {
     }
 }
 
-/// Returns the only peer to which `node` has sent messages recently, if that peer has sent messages to all other nodes.
+/// Returns the member that has recently taken part in the most messages between members, as a leader does.
+fn busiest_member(trace: &Trace, members: HostSet) -> Option<HostId> {
+    let messages: Vec<_> = recent_messages(trace, members).collect();
+    let count = |member| {
+        messages
+            .iter()
+            .filter(|(from, to)| *from == member || *to == member)
+            .count()
+    };
+    members.iter().min_by_key(|member| Reverse(count(*member)))
+}
+
+/// Returns the only peer to which `node` has sent messages recently, if that peer has sent messages to all other members.
 /// A follower that forwards requests to its leader has this pattern of traffic.
-fn forwarding_target(trace: &Trace, node: HostId) -> Option<HostId> {
+fn forwarding_target(trace: &Trace, members: HostSet, node: HostId) -> Option<HostId> {
     // With two nodes, the traffic of a leader and of a follower looks the same.
-    if trace.nodes <= 2 {
+    if members.len() <= 2 {
         return None;
     }
 
-    let links = recently_used_links(trace);
+    let links: BTreeSet<_> = recent_messages(trace, members).collect();
     let receivers = |sender| links.iter().filter(move |(from, _)| *from == sender).map(|(_, to)| *to);
     if receivers(node).count() != 1 {
         return None;
     }
 
     let peer = receivers(node).next()?;
-    let reaches_all_nodes = receivers(peer).count() == trace.nodes - 1;
+    let reaches_all_nodes = receivers(peer).count() == members.len() - 1;
     reaches_all_nodes.then_some(peer)
 }
 
-/// Returns the senders and receivers of the latest messages between nodes since the last fault started.
-fn recently_used_links(trace: &Trace) -> BTreeSet<(HostId, HostId)> {
-    let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
+/// Returns the senders and receivers of the latest messages between members since the last fault started.
+fn recent_messages(trace: &Trace, members: HostSet) -> impl Iterator<Item = (HostId, HostId)> {
+    let is_member = move |host| members.contains(host);
 
     // Earlier messages may be those of a leader that the fault has deposed.
     let recent = trace
@@ -457,12 +482,14 @@ fn recently_used_links(trace: &Trace) -> BTreeSet<(HostId, HostId)> {
         .iter()
         .rev()
         .take_while(|event| !matches!(event.kind, EventKind::FaultStart { .. }));
-    let links = recent.filter_map(|event| match event.kind {
-        EventKind::Send { to, .. } if is_node(event.host) && is_node(to) && to != event.host => Some((event.host, to)),
+    let links = recent.filter_map(move |event| match event.kind {
+        EventKind::Send { to, .. } if is_member(event.host) && is_member(to) && to != event.host => {
+            Some((event.host, to))
+        }
         _ => None,
     });
 
-    links.take(RECENT_MESSAGES_PER_NODE * trace.nodes).collect()
+    links.take(RECENT_MESSAGES_PER_NODE * members.len())
 }
 
 #[cfg(test)]

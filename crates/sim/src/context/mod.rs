@@ -15,10 +15,12 @@ use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
 
 /// The inputs of a run's components, and the records to which they report. It refers to none of the components.
 pub(crate) struct RunContext {
     seed: u64,
+    start_date: Option<Duration>,
     node_count: usize,
     host_names: Vec<String>,
     recorder: EventRecorder,
@@ -34,9 +36,16 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
-    pub(crate) fn new(seed: u64, recorder: EventRecorder, active_faults: ActiveFaults) -> RunContext {
+    pub(crate) fn new(
+        seed: u64,
+        start_date: Option<Duration>,
+        recorder: EventRecorder,
+        active_faults: ActiveFaults,
+    ) -> RunContext {
+        let recorder = recorder.with_stateless_nodes(active_faults.topology().stateless_nodes);
         RunContext {
             seed,
+            start_date,
             node_count: active_faults.topology().node_count,
             host_names: active_faults.topology().host_names.clone(),
             recorder,
@@ -51,6 +60,11 @@ impl RunContext {
     /// Returns the seed of the run.
     pub(crate) fn seed(&self) -> u64 {
         self.seed
+    }
+
+    /// Returns the date of programs and their files at the start of the run, as the time since the Unix epoch.
+    pub(crate) fn start_date(&self) -> Duration {
+        self.start_date.unwrap_or_else(schism_interpose::simulated_start_time)
     }
 
     /// Returns the name of `host`.

@@ -237,7 +237,8 @@ impl ActiveFaults {
     /// Returns the requested members. The last active membership fault in the schedule wins. If there is none, all nodes
     /// vote.
     pub fn members(&self) -> Members {
-        self.members.unwrap_or(Members::from_voters(self.topology.all_nodes()))
+        self.members
+            .unwrap_or(Members::from_voters(self.topology.member_nodes()))
     }
 
     /// Applies a power loss that was waiting for its disk operation. Does nothing if the fault is not active.

@@ -48,7 +48,7 @@ pub struct ScheduleBound {
     until: Vec<TriggerEvent>,
     /// Whether to leave out schedules whose first connectivity is another with the followers renamed. This is sound
     /// only if the system's decisions do not depend on the IDs of its nodes.
-    symmetric: bool,
+    pub symmetric: bool,
 }
 
 /// The error for text that is not a valid [`ScheduleBound`].

@@ -1,6 +1,6 @@
 //! The nemesis: a generator of fault schedules.
 //!
-//! Faults may overlap, but a majority of nodes always stays up and every fault ends, so the cluster is expected to
+//! Faults may overlap, but a majority of members always stays up and every fault ends, so the cluster is expected to
 //! recover.
 //!
 //! If the fault kinds are not restricted, every schedule of eight or more faults contains an isolation of the leader, a
@@ -117,7 +117,6 @@ const MAX_PLACEMENT_ATTEMPTS: usize = 64;
 impl Nemesis {
     /// Returns the fault kinds that can be generated in `topology`, in declaration order.
     pub fn possible_kinds(topology: &Topology) -> Vec<FaultKindId> {
-        let nodes = topology.node_count;
         let is_possible = |kind: &FaultKindId| {
             let FaultDescriptor {
                 family,
@@ -125,6 +124,11 @@ impl Nemesis {
                 min_nodes,
                 ..
             } = *kind.descriptor();
+
+            let nodes = match family {
+                FaultFamily::Members => topology.member_nodes().len(),
+                _ => topology.node_count,
+            };
 
             // Only patterns run on a single node, and they need not keep a majority up.
             let is_local = !family.affects_links() && family != FaultFamily::Members;
@@ -502,13 +506,14 @@ fn all_except(faults: &[Fault], index: usize) -> impl Iterator<Item = &Fault> {
     faults[..index].iter().chain(&faults[index + 1..])
 }
 
-/// Returns whether `fault` can be added to `others` without making a majority of the nodes unavailable.
+/// Returns whether `fault` can be added to `others` without making a majority of the members unavailable.
 fn keeps_majority_up<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault, topology: &Topology) -> bool {
     if !disables_node(fault) {
         return true;
     }
 
-    let max_down = (topology.node_count - 1) / 2;
+    // A fault on a stateless node counts too, because a trigger may move it to a member.
+    let max_down = (topology.member_nodes().len() - 1) / 2;
     max_concurrent(others.filter(|other| disables_node(other)), fault) <= max_down
 }
 

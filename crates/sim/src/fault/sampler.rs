@@ -4,8 +4,8 @@ use super::nemesis_ranges::NemesisRanges;
 use super::topology::{SiteHosts, Target, TargetRole, Topology};
 use rand::Rng;
 use rand::seq::SliceRandom;
-use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
+use schism_trace::{HostId, HostSet};
 use std::time::Duration;
 
 /// A seeded sampler for the targets and parameters of faults.
@@ -97,7 +97,12 @@ impl<'a> FaultParameterSampler<'a> {
 
     /// Returns all nodes in random order.
     pub fn shuffled_nodes(&mut self) -> Vec<Target> {
-        let mut nodes: Vec<Target> = self.topology.node_ids().map(|node| self.target(node)).collect();
+        self.shuffled_targets(self.topology.all_nodes())
+    }
+
+    /// Returns the names of `nodes` in random order.
+    pub(crate) fn shuffled_targets(&mut self, nodes: HostSet) -> Vec<Target> {
+        let mut nodes: Vec<Target> = nodes.iter().map(|node| self.target(node)).collect();
         self.shuffle(&mut nodes);
         nodes
     }

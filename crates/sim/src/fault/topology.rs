@@ -2,6 +2,7 @@
 
 use schism_trace::{HostId, HostSet};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A named set of hosts.
 ///
@@ -73,7 +74,7 @@ pub struct SiteHosts {
 ///
 /// Hosts are numbered in this order: `world`, the nodes `n1`, `n2`, ... site by site, and then one client host (such as
 /// `east.clients`) for each site that has clients.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topology {
     /// Host names by [`HostId`]; entry 0 is `world`.
     pub host_names: Vec<String>,
@@ -81,6 +82,12 @@ pub struct Topology {
     pub node_count: usize,
     /// The sites, in the scenario's order.
     pub sites: Vec<SiteHosts>,
+    /// The nodes that do not count towards a majority, such as gateways.
+    pub stateless_nodes: HostSet,
+    /// The nodes to which clients send no requests.
+    pub internal_nodes: HostSet,
+    /// The names by which programs know hosts, where those may differ from `host_names`.
+    pub dns_names: BTreeMap<HostId, String>,
 }
 
 /// A role that can be the target of a fault.
@@ -89,7 +96,7 @@ pub struct Topology {
 pub enum TargetRole {
     /// `@leader`: the node that most recently became leader of the whole key space.
     Leader,
-    /// `@follower`: the lowest-numbered node that is up and is not the leader.
+    /// `@follower`: the lowest-numbered member that is up and is not the leader.
     Follower,
     /// `@there`: the node on which the fault's trigger event occurred.
     There,
@@ -167,8 +174,7 @@ impl Topology {
     pub fn from_sites(specs: impl IntoIterator<Item = SiteSpec>) -> Topology {
         let mut topology = Topology {
             host_names: vec!["world".into()],
-            node_count: 0,
-            sites: Vec::new(),
+            ..Topology::default()
         };
 
         let specs: Vec<SiteSpec> = specs.into_iter().collect();
@@ -214,6 +220,11 @@ impl Topology {
         self.host_names.get(host.index()).map_or("?", String::as_str)
     }
 
+    /// Returns the name that `gethostname` gives the programs of `host`.
+    pub fn dns_name(&self, host: HostId) -> &str {
+        self.dns_names.get(&host).map_or(self.host_name(host), String::as_str)
+    }
+
     /// Returns the host called `name`, if any. `world` is never returned.
     pub fn host_by_name(&self, name: &str) -> Option<HostId> {
         let index = self.host_names.iter().skip(1).position(|known| known == name)?;
@@ -236,6 +247,16 @@ impl Topology {
     /// Returns the set of all nodes.
     pub fn all_nodes(&self) -> HostSet {
         self.node_ids().collect()
+    }
+
+    /// Returns the nodes that count towards a majority, unless a `membership` fault removes them.
+    pub fn member_nodes(&self) -> HostSet {
+        self.all_nodes().difference(self.stateless_nodes)
+    }
+
+    /// Returns the nodes to which clients may send requests.
+    pub fn serving_nodes(&self) -> HostSet {
+        self.all_nodes().difference(self.internal_nodes)
     }
 
     /// Returns the set of all client hosts.

@@ -141,8 +141,10 @@ impl SimState {
             // `@there` is replaced by a node name before a triggered fault starts.
             TargetRole::There => None,
             TargetRole::Follower => {
-                let mut nodes = self.with_active_faults(|active| active.topology().node_ids());
-                nodes.find(|node| Some(*node) != leader && !self.is_down(*node))
+                let members = self.with_active_faults(|active| active.topology().member_nodes());
+                members
+                    .iter()
+                    .find(|node| Some(*node) != leader && !self.is_down(*node))
             }
         }
     }

@@ -34,6 +34,8 @@ use tokio::sync::{Notify, watch};
 pub struct SimStateConfig {
     /// The run's seed.
     pub seed: u64,
+    /// The date of programs at the start of the run, as the time since the Unix epoch. `None` derives it from the seed.
+    pub start_date: Option<Duration>,
     /// One-way latencies, as a `hosts * hosts` matrix with one row per sender.
     pub latency: Vec<Duration>,
     /// The initial fault state, with no fault active.
@@ -79,7 +81,12 @@ impl SimState {
     /// # Panics
     /// Panics if `config.latency` does not have one entry per ordered pair of hosts.
     pub fn new(recorder: EventRecorder, config: SimStateConfig) -> SimState {
-        let context = Arc::new(RunContext::new(config.seed, recorder, config.active_faults));
+        let context = Arc::new(RunContext::new(
+            config.seed,
+            config.start_date,
+            recorder,
+            config.active_faults,
+        ));
         let processes = Arc::new(ProcessTable::new(context.clone()));
         let network = Network::new(
             context.clone(),
@@ -119,6 +126,11 @@ impl SimState {
     /// Returns the seed of the run.
     pub fn seed(&self) -> u64 {
         self.context.seed()
+    }
+
+    /// Returns the date of programs at the start of the run, as the time since the Unix epoch.
+    pub fn start_date(&self) -> Duration {
+        self.context.start_date()
     }
 
     /// Returns the name of `host`.

@@ -1,5 +1,6 @@
 //! The IPv4 address of each host, for protocols whose messages carry one.
 
+use crate::fault::topology::Topology;
 use schism_trace::HostId;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -12,6 +13,18 @@ pub fn host_address(host: HostId) -> Ipv4Addr {
 pub fn host_at_address(address: Ipv4Addr) -> HostId {
     let [_, _, high, low] = address.octets();
     HostId(u16::from(high) << 8 | u16::from(low))
+}
+
+/// Returns the contents of `/etc/hosts`, which lists all hosts of a run.
+pub fn hosts_file(topology: &Topology) -> String {
+    let mut text = "127.0.0.1 localhost\n".to_owned();
+    for host in topology.all_hosts().iter() {
+        // A reverse lookup returns the first name.
+        let mut names = vec![topology.dns_name(host), topology.host_name(host)];
+        names.dedup();
+        text += &format!("{} {}\n", host_address(host), names.join(" "));
+    }
+    text
 }
 
 /// Returns the address of `host` on the loopback interface or on the network.

@@ -157,6 +157,7 @@ fn create_state(
 
     let config = SimStateConfig {
         seed: spec.seed,
+        start_date: spec.start_date,
         latency: spec.latency.clone(),
         active_faults: spec.initial_fault_state()?,
         message_faults: spec.message_faults.clone(),

@@ -163,6 +163,15 @@ impl PatternContext {
         self.topology.node_ids().filter(|peer| *peer != node).collect()
     }
 
+    /// Returns all members except `node`.
+    pub(super) fn other_members(&self, node: HostId) -> Vec<HostId> {
+        self.topology
+            .member_nodes()
+            .iter()
+            .filter(|member| *member != node)
+            .collect()
+    }
+
     /// Returns whether any node has reported a role.
     pub(super) fn has_roles(&self) -> bool {
         self.activity().has_roles

@@ -105,14 +105,15 @@ async fn run_patterns(context: Rc<PatternContext>) {
 
 /// Returns the node that the next pattern treats as the leader.
 fn choose_leader(context: &PatternContext, sampler: &mut FaultParameterSampler) -> HostId {
-    let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
+    let members: Vec<HostId> = context.topology.member_nodes().iter().collect();
+    let any_member = sampler.choose(&members);
     let Some(leader) = context.sim_state.recorder().leader() else {
-        return any_node;
+        return any_member;
     };
     if context.has_roles() {
         return leader;
     }
 
     // A system that reports no roles may have no leader, so the other nodes are targets too.
-    if sampler.one_in(4) { any_node } else { leader }
+    if sampler.one_in(4) { any_member } else { leader }
 }

@@ -126,7 +126,7 @@ impl Steps<'_, '_> {
 
         // Cut off the winner, and restart its voters. Unlike a partition, a hold lets a vote that is in flight arrive.
         let winner_hold = self.hold(winner);
-        let mut voters = self.context.peers(winner);
+        let mut voters = self.context.other_members(winner);
         voters.retain(|node| *node != self.leader);
         let voter_outages = self.power_off_all(voters, None);
         self.sleep_random(RESTART_MS).await;
@@ -166,7 +166,7 @@ impl Steps<'_, '_> {
         let has_longer_log = self.sampler.one_in(2);
         if has_longer_log {
             // Delay the election, so that the old leader collects more entries than its successor will.
-            let _hold = self.hold(self.context.peers(leader)[0]);
+            let _hold = self.hold(self.context.other_members(leader)[0]);
             self.context.sleep(self.context.schedule.attempt_timeout()).await;
         }
 
@@ -302,7 +302,7 @@ impl Steps<'_, '_> {
     /// successor arrive, it hears from its followers as if it still led.
     async fn late_messages(&mut self) -> Option<()> {
         let failover_ms = self.context.schedule.failover_ms;
-        let follower = self.sampler.choose(&self.context.peers(self.leader));
+        let follower = self.sampler.choose(&self.context.other_members(self.leader));
 
         // Wait for a request, three times in four at the follower, and then for the leader's next message.
         let contact = self.sampler.choose(&[follower, follower, follower, self.leader]);
@@ -337,7 +337,7 @@ impl Steps<'_, '_> {
         let failover_ms = context.schedule.failover_ms;
 
         // A follower falls far behind, and then catches up.
-        let follower = self.sampler.choose(&context.peers(self.leader));
+        let follower = self.sampler.choose(&context.other_members(self.leader));
         let absence = self.isolate(follower);
         self.sleep_random([failover_ms, 4 * failover_ms]).await;
 
@@ -350,8 +350,11 @@ impl Steps<'_, '_> {
         }
 
         // As many nodes as the cluster can spare miss a write, and so cannot be elected.
-        let others = context.peers(leader).into_iter().filter(|node| *node != follower);
-        let spare_count = (context.topology.node_count - 1) / 2;
+        let others = context
+            .other_members(leader)
+            .into_iter()
+            .filter(|node| *node != follower);
+        let spare_count = (context.topology.member_nodes().len() - 1) / 2;
         let mut lags = Vec::new();
         for node in others.take(spare_count) {
             lags.push(self.isolate(node));
@@ -371,7 +374,7 @@ impl Steps<'_, '_> {
         let context = self.context;
         let failover_ms = context.schedule.failover_ms;
 
-        let follower = self.sampler.choose(&context.peers(self.leader));
+        let follower = self.sampler.choose(&context.other_members(self.leader));
         context.wait_for_request(follower).await?;
         context.wait_for_peer_message(Some(follower)).await?;
 
@@ -525,7 +528,7 @@ impl<'a> Steps<'a, '_> {
     }
 
     fn any_follower(&mut self) -> HostId {
-        let mut followers = self.context.peers(self.leader);
+        let mut followers = self.context.other_members(self.leader);
         self.sampler.shuffle(&mut followers);
         followers[0]
     }

@@ -28,6 +28,8 @@ pub enum SimulatorKind {
 pub struct SimulationSpec {
     /// The seed for jitter, message faults and the hosts' random numbers.
     pub seed: u64,
+    /// The date of programs at the start of the run, as the time since the Unix epoch. `None` derives it from the seed.
+    pub start_date: Option<Duration>,
     /// The simulator to use. On turmoil, latencies must be symmetric and whole milliseconds.
     pub simulator: SimulatorKind,
     /// The maximum tick length of a tick-driven simulator.

@@ -12,6 +12,7 @@ use hyper::header::LOCATION;
 use hyper::{Request, Uri};
 use schism::harness::{ClusterLayout, PlaceholderDefinitions};
 use schism::kv::{Key, Op, Response, Value};
+use schism::scenario::HostSettings;
 use schism::trace::HostId;
 use schism_process::{DATA_DIR, Placeholders};
 use serde_json::Value as Json;
@@ -24,6 +25,7 @@ use std::time::Duration;
 pub(super) struct HttpClient {
     hosts: Rc<dyn ClientHosts>,
     spec: HttpSpec,
+    host_settings: HostSettings,
     placeholders: BTreeMap<HostId, Placeholders>,
     get_progress: RefCell<Progress>,
     put_progress: RefCell<Progress>,
@@ -132,6 +134,7 @@ impl HttpClient {
         HttpClient {
             hosts,
             spec: spec.clone(),
+            host_settings: definitions.hosts.clone(),
             placeholders,
             get_progress: RefCell::default(),
             put_progress: RefCell::default(),
@@ -141,7 +144,7 @@ impl HttpClient {
     }
 
     fn find_node(&self, url: &Uri) -> Option<HostId> {
-        find_node(self.placeholders.keys().copied(), url)
+        find_node(self.placeholders.keys().copied(), &self.host_settings, url)
     }
 
     fn fail(&self, problem: String) -> StoreError {

@@ -20,6 +20,7 @@ pub use lock_workload::{LockRequest, LockResponse, LockSession};
 use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Program};
 use schism::host::Host;
 use schism::kv::{Key, Op, RequestId, Response, Value};
+use schism::scenario::HostSettings;
 use schism::systems::OperationText;
 use schism::trace::time::ScenarioTime;
 use schism::trace::{HostId, KeyScope, Role};
@@ -270,11 +271,16 @@ pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient
 }
 
 /// Returns the one of `nodes` that is the host of `url`.
-pub(crate) fn find_node(nodes: impl IntoIterator<Item = HostId>, url: &hyper::Uri) -> Option<HostId> {
-    let is_host = |name: String| Some(name.as_str()) == url.host();
-    nodes
-        .into_iter()
-        .find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
+pub(crate) fn find_node(
+    nodes: impl IntoIterator<Item = HostId>,
+    hosts: &HostSettings,
+    url: &hyper::Uri,
+) -> Option<HostId> {
+    let wanted = url.host()?;
+    nodes.into_iter().find(|node| {
+        let names = [node.to_string(), hosts.hostname(*node), host_address(*node).to_string()];
+        names.iter().any(|name| name.eq_ignore_ascii_case(wanted))
+    })
 }
 
 /// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.

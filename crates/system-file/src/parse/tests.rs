@@ -323,3 +323,50 @@ fn parameters_must_be_declared() {
     assert!(message(load("flag")).contains("write NAME=VALUE"));
     assert!(message(SystemSpec::load("etdc")).contains("did you mean `etcd`?"));
 }
+
+#[test]
+fn invalid_hosts_are_located() {
+    for (line, message) in [
+        ("stateless_nodes = [0]", "no node 0"),
+        ("stateless_nodes = [4, 4]", "listed twice"),
+        ("stateless_nodes = [1]\nsingle_node = true", "single server"),
+        ("stateless_nodes = [1, 2]\nassumptions.nodes = [2]", "at least 3"),
+        ("serving_nodes = 'stateless'", "no stateless nodes"),
+        ("hostnames = 'db'", "two nodes"),
+        ("hostnames = ['db', 'DB']", "two nodes"),
+        ("hostnames = ['n2']", "another host"),
+        ("hostnames = ['a b']", "not valid"),
+        ("hostnames = 'db{numbr}'", "not valid"),
+        ("hostnames = []", "0 names"),
+        ("hostnames = 3", "expected a pattern"),
+        ("date = 2030", "not a valid date"),
+        ("date = '2030-02-30'", "not a valid date"),
+        ("date = 1960-01-01", "not a valid date"),
+        ("date = 2030-01-01T00:00:00+02:00", "in UTC"),
+    ] {
+        inserting_before("initial_leader", line).fails_at(2, message);
+    }
+}
+
+#[test]
+fn invalid_first_start_is_located() {
+    inserting_before("env", "first_start_args = ['{nod}']").fails_at(9, "unknown placeholder");
+    inserting_before("env", "first_start_nodes = 'first'").fails_at(9, "without `first_start_args`");
+}
+
+#[test]
+fn unsupported_clients_are_named() {
+    replacing("http://{address}", "https://{address}").fails_at(15, "does not support https://");
+    replacing(r#""http""#, r#""https""#).fails_at(13, "does not support https://");
+    replacing(r#""http""#, r#""workload""#).fails_at(13, "workload program");
+    replacing("[protocol]", "[workload]").fails_at(12, "workload program");
+}
+
+#[test]
+fn first_and_quorum_refer_to_members() {
+    let spec = parse(&format!("stateless_nodes = [1, 5]\n{SYSTEM_FILE}")).unwrap();
+
+    let gateway = expand(&spec, 1);
+    assert!(gateway.command.join(" ").ends_with("--follow 10.0.0.2"), "{gateway:?}");
+    assert!(gateway.files["store.conf"].contains(r#""quorum": 2"#));
+}

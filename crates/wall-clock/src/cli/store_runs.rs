@@ -3,7 +3,7 @@
 use crate::run_launcher::{NamedStore, RealRun, run_on_real_processes};
 use schism::run::{RunOptions, System};
 use schism::scenario::is_program;
-use schism::scenario::{DeclaredSystem, FaultAssumptions, Generator, RunInput, RunSpec};
+use schism::scenario::{DeclaredSystem, FaultAssumptions, Generator, RunInput, RunSpec, StartDate};
 use schism_commands::{CliError, Terminal};
 use schism_system_file::spec::SystemSpec;
 
@@ -37,6 +37,7 @@ pub(super) fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) ->
         };
         let declared = DeclaredSystem {
             assumptions,
+            hosts: store.spec.definitions.hosts.clone(),
             ..DeclaredSystem::default()
         };
         let spec = Generator::without_measurement(input.clone(), declared)?.generate(seed)?;
@@ -47,9 +48,15 @@ pub(super) fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) ->
     Ok(specs)
 }
 
-/// Returns an error if the run has phases, or a disk fault. Real processes keep their data in plain memory.
+/// Returns an error if the run has a fixed date, phases, or a disk fault. Real processes keep their data in plain memory.
 fn ensure_supported(spec: &RunSpec) -> Result<(), CliError> {
     let name = &spec.settings.name;
+    if matches!(spec.settings.hosts.date, Some(StartDate::Fixed(_))) {
+        return Err(CliError::Usage(
+            "only the simulator can set the date, because real processes share the machine's clock; use `run`, or write \
+             `date = \"now\"` in the system file".to_owned(),
+        ));
+    }
     if !spec.reactions.phases.is_empty() {
         return Err(CliError::Usage(format!(
             "only the simulator can enumerate the schedules of {name}; use `sweep`"

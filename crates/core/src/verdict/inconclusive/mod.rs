@@ -67,12 +67,12 @@ impl CheckInput<'_> {
 
     /// Returns `true` if the run is conclusive only with a change of leader.
     fn must_fail_over(&self) -> bool {
-        let nodes = self.output.trace.nodes;
+        let members = self.plan.spec.topology.member_nodes().len();
         let applies = match self.spec.requirements.failover {
             FailoverRule::None => false,
-            FailoverRule::IfElected => nodes > 1,
+            FailoverRule::IfElected => members > 1,
             FailoverRule::UnlessPromised => {
-                nodes > 2 && self.properties.availability != PromisedAvailability::WithMajority
+                members > 2 && self.properties.availability != PromisedAvailability::WithMajority
             }
         };
         applies && self.properties.must_fail_over

@@ -110,9 +110,7 @@ impl DataDir {
     /// Passes the current time and the active faults to the file system.
     fn update_file_system(&self, disk: &MountedDisk, now: TrueTime) {
         let mut files = disk.file_system();
-        files.set_time(DiskTime::after_epoch(
-            interpose::simulated_start_time() + now.since_start(),
-        ));
+        files.set_time(DiskTime::after_epoch(self.context.start_date() + now.since_start()));
         files.set_faults(self.faults());
     }
 

@@ -67,7 +67,7 @@ impl FaultDefinition for MajoritiesRing {
             );
         }
 
-        match topology.all_nodes().difference(seen).iter().next() {
+        match topology.member_nodes().difference(seen).iter().next() {
             Some(missing) => field_error("order", format!("`{}` is missing", topology.host_name(missing)), help),
             None => Ok(()),
         }
@@ -75,8 +75,9 @@ impl FaultDefinition for MajoritiesRing {
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         // As in Jepsen, each node receives messages only from its nearest neighbours on both sides, which together with
-        // the node form a majority.
-        let ring: Vec<HostSet> = self.order.iter().map(|target| resolver.resolve(target)).collect();
+        // the node form a majority. Stateless nodes keep all their links.
+        let mut ring: Vec<HostSet> = self.order.iter().map(|target| resolver.resolve(target)).collect();
+        ring.retain(|node| node.intersection(resolver.topology.stateless_nodes).is_empty());
         let majority = ring.len() / 2 + 1;
 
         let mut links = resolver.empty_links();

@@ -75,7 +75,7 @@ impl FaultDefinition for Membership {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        let mut voters = sampler.shuffled_nodes();
+        let mut voters = sampler.shuffled_targets(sampler.topology.member_nodes());
 
         // The voters must include at least two nodes and a majority of all nodes. Some voter is then running whenever
         // only a minority of nodes is down.
@@ -102,6 +102,10 @@ fn resolve_nodes(
     targets: &[Target],
 ) -> Result<HostSet, FieldValidationError> {
     let hosts = validator.resolve_hosts(field, targets)?;
+    if let Some(node) = hosts.intersection(validator.topology.stateless_nodes).iter().next() {
+        return field_error(field, format!("`{node}` is stateless"), "list only members");
+    }
+
     match hosts.difference(validator.topology.all_nodes()).iter().next() {
         Some(client) => field_error(
             field,

@@ -65,7 +65,9 @@ impl Steps<'_, '_> {
         names.retain(|name| match name.as_str() {
             // A `membership` fault runs these, because the checks must know the members.
             ADD_MEMBER | REMOVE_MEMBER => false,
-            TRANSFER_LEADERSHIP => !is_excluded(FaultKindId::LeadershipTransfer) && context.topology.node_count > 1,
+            TRANSFER_LEADERSHIP => {
+                !is_excluded(FaultKindId::LeadershipTransfer) && context.topology.member_nodes().len() > 1
+            }
             _ => !is_excluded(FaultKindId::Command),
         });
 
@@ -114,7 +116,7 @@ impl Steps<'_, '_> {
             _ => any_node,
         };
 
-        let peers = context.peers(node);
+        let peers = context.other_members(node);
         let peer = if peers.is_empty() {
             node
         } else {

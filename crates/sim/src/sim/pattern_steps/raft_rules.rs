@@ -20,7 +20,7 @@ impl<'a> Steps<'a, '_> {
     /// Exposes a second vote in one term, and a candidate that does not follow the winner. Needs five nodes.
     pub(super) async fn rival_candidates(&mut self) -> Option<()> {
         let mut holds = Vec::new();
-        for follower in self.context.peers(self.leader) {
+        for follower in self.context.other_members(self.leader) {
             holds.push(self.hold(follower));
         }
 
@@ -348,9 +348,10 @@ impl<'a> Steps<'a, '_> {
     fn other_than(&self, nodes: [HostId; 2]) -> HostId {
         self.context
             .topology
-            .node_ids()
+            .member_nodes()
+            .iter()
             .find(|node| !nodes.contains(node))
-            .expect("patterns need three nodes")
+            .expect("patterns need three members")
     }
 
     fn hold_between(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
