@@ -114,14 +114,12 @@ impl Thread {
     }
 
     pub(super) fn uname(&self, address: Ptr) -> SyscallResult {
-        let fields = [
-            "Linux",
-            self.machine.host.name(),
-            KERNEL_RELEASE,
-            "#1 SMP",
-            "x86_64",
-            "(none)",
-        ];
+        let host = &self.machine.host;
+        let hostname = host
+            .sim_state()
+            .with_active_faults(|active| active.topology().dns_name(host.id()).to_owned());
+
+        let fields = ["Linux", hostname.as_str(), KERNEL_RELEASE, "#1 SMP", "x86_64", "(none)"];
         // Each field of `struct utsname` has 65 bytes.
         let padded = fields.map(|field| format!("{field:\0<65}")).concat();
         self.tracee.write_slice(address, padded.as_bytes())?;
