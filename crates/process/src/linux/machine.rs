@@ -24,8 +24,7 @@ use nix::unistd::Pid;
 use rand::Rng;
 use schism_sim::host::Host;
 use schism_sim::host::inspection::{HostPrograms, ProcessInfo};
-use schism_sim::network::ip_address::host_address;
-use schism_trace::HostId;
+use schism_sim::network::ip_address::hosts_file;
 use schism_trace::rng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,16 +69,6 @@ impl TimedRandom {
     }
 }
 
-/// Returns the contents of `/etc/hosts`, which lists all simulated hosts.
-fn hosts_file(host: &Host) -> String {
-    let sim_state = host.sim_state();
-    let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
-    let hosts: String = ids
-        .map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id)))
-        .collect();
-    format!("127.0.0.1 localhost\n{hosts}")
-}
-
 /// The simulated kernel of a host.
 pub(super) struct Machine {
     pub host: Host,
@@ -110,7 +99,8 @@ impl Machine {
         const SCHEDULING_STREAM: u64 = 0;
         const ENTROPY_STREAM: u64 = 1;
 
-        let mut sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
+        let topology = host.sim_state().with_active_faults(|active| active.topology().clone());
+        let mut sandbox = Sandbox::new(topology.dns_name(host.id()), &hosts_file(&topology))?;
         sandbox
             .place_data_dir(data_dir)
             .map_err(cannot("mount the data directory"))?;
