@@ -1,5 +1,5 @@
 x-member: &member
-  image: quay.io/coreos/etcd:v3.4.23
+  image: etcd:3.4
   command: >
     sh -c 'exec etcd --name $$(hostname) --data-dir /var/lib/store/db
     --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://$$(hostname):2379
@@ -13,7 +13,7 @@ services:
   db2: { <<: *member, hostname: db2 }
   db3: { <<: *member, hostname: db3 }
   gateway:
-    image: quay.io/coreos/etcd:v3.4.23
+    image: etcd:3.4
     command: etcd gateway start --endpoints db1:2379,db2:2379,db3:2379 --listen-addr 0.0.0.0:2379 --retry-delay 1s
     depends_on: [db1, db2, db3]
     ports: ["2379:2379"]

@@ -68,6 +68,34 @@ fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
     assert_run(&dir, "failed-helper", 0, "held");
 }
 
+#[test]
+fn exit_code_127_means_a_missing_command_only_if_the_output_says_so() {
+    let dir = write_store("");
+    edit(&dir, "short.toml", "get = 1,", "get = 0,");
+    edit(&dir, "verdicts.py", "sys.exit(3)", "sys.exit(127)");
+    assert_run(&dir, "exit", 1, "add 127 to `expected_exits`");
+
+    edit(
+        &dir,
+        "verdicts.py",
+        "sys.exit(127)",
+        "os.execlp('sh', 'sh', '-c', 'missing-command')",
+    );
+    assert_run(&dir, "exit", 70, "could not start");
+}
+
+#[test]
+fn report_of_a_pass_lists_the_refused_calls() {
+    let dir = write_store("");
+    edit(
+        &dir,
+        "verdicts.py",
+        "log.seek(0)",
+        "log.seek(0)\nos.system('mkfifo pipe')",
+    );
+    assert_run(&dir, "correct", 0, "which it does not implement: mknod");
+}
+
 /// Creates a directory with a store whose members can change, and a scenario that removes n3 and adds it again.
 fn write_store_with_removal(other_faults: &str) -> TempDir {
     let removal = "{ fault = 'membership', voters = ['n1', 'n2'], at_ms = 100, for_ms = 400 }";

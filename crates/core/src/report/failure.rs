@@ -71,7 +71,7 @@ pub fn summarize_exit(exit: &NodeExit) -> String {
 
 /// Appends the ways in which the simulator has treated programs differently from Linux.
 pub fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
-    if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
+    if !outcome.refused_calls.is_empty() {
         let calls: Vec<&str> = outcome.refused_calls.iter().map(String::as_str).collect();
         let limit = format!(
             "refused these system calls, which it does not implement: {}",

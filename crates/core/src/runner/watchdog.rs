@@ -47,7 +47,7 @@ pub fn wait<T>(
 pub fn hang_error(limit: Duration, runs_programs: bool) -> RunError {
     let message = format!("timed out after {} s without progress", limit.as_secs());
     if runs_programs {
-        // A correct program may spin until another of its threads acts, which the simulator cannot run.
+        // A correct program may wait in a loop that the simulator cannot preempt.
         return RunError::new(ErrorClass::SimulatorLimit, message);
     }
 

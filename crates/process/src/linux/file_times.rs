@@ -38,7 +38,7 @@ pub(super) struct FileTimes {
     device: u64,
     /// The device number of the simulated disk, if it is mounted.
     disk_device: Cell<Option<u64>>,
-    /// The real time at which the sandbox was created, in seconds and nanoseconds. Simulated times are years earlier.
+    /// The real time at which the sandbox was created, in seconds and nanoseconds.
     real_start: [u64; 2],
     /// The time of directories and of files that no program has written, since the Unix epoch.
     initial: Duration,
@@ -85,10 +85,7 @@ impl FileTimes {
             stat[GROUP] = owner.group.effective.into();
         }
 
-        // Replace a time that can differ between runs. Any new file changes the time of a directory of the machine, and
-        // Python then lists the directory again at the next import.
-        let is_machine_directory = mode & S_IFMT == S_IFDIR && !is_writable;
-        let modified = if is_machine_directory || self.is_stamped_by_real_clock(stat) {
+        let modified = if self.has_unstable_time(stat) {
             let since_epoch = self.last_write(stat).unwrap_or(self.initial);
             [since_epoch.as_secs(), since_epoch.subsec_nanos().into()]
         } else {
@@ -106,8 +103,16 @@ impl FileTimes {
         [stat[MODIFIED], stat[MODIFIED + 1]]
     }
 
-    fn is_stamped_by_real_clock(&self, stat: &Stat) -> bool {
-        Self::modification_time(stat) >= self.real_start
+    /// Returns `true` if the modification time that the kernel reports can differ between runs.
+    fn has_unstable_time(&self, stat: &Stat) -> bool {
+        if Some(stat[DEVICE]) == self.disk_device.get() {
+            return false;
+        }
+
+        // Any new file changes the time of a directory of the machine, and Python then lists the directory again at the
+        // next import.
+        let is_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR;
+        stat[DEVICE] == self.device || is_directory || Self::modification_time(stat) >= self.real_start
     }
 
     /// Returns the time at which a program last wrote a file in the sandbox's memory.

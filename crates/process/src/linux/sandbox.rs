@@ -82,7 +82,7 @@ impl Sandbox {
         };
         sandbox.allocate_scratch_memory()?;
         sandbox.map_user().map_err(cannot("become root in a user namespace"))?;
-        sandbox.mount_file_systems(hosts)?;
+        sandbox.mount_file_systems(host_name, hosts)?;
         sandbox.reset_inherited_state(host_name)?;
 
         // `sendfile` and Unix sockets need this later, and would pass its error on to the program.
@@ -135,18 +135,18 @@ impl Sandbox {
         self.init.run(Sysno::mount, &args).map(drop)
     }
 
-    fn mount_file_systems(&self, hosts: &str) -> Result<(), ProcessError> {
+    fn mount_file_systems(&self, host_name: &str, hosts: &str) -> Result<(), ProcessError> {
         self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "")
             .map_err(cannot("mount in a user namespace"))?;
         // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
         self.change_mounts("/", libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0)
             .map_err(cannot("make files read-only"))?;
-        self.mount_own_file_systems(hosts)
+        self.mount_own_file_systems(host_name, hosts)
             .map_err(cannot("mount the file systems of a host"))
     }
 
     /// Mounts the file systems and files that hide those of the machine.
-    fn mount_own_file_systems(&self, hosts: &str) -> io::Result<()> {
+    fn mount_own_file_systems(&self, host_name: &str, hosts: &str) -> io::Result<()> {
         let no_flags = 0;
         self.mount_dev()?;
         self.mount("tmpfs", WRITABLE_ROOT, no_flags, "size=4g,nr_inodes=1m")?;
@@ -162,11 +162,17 @@ impl Sandbox {
         fs::create_dir(self.outside_path(DATA_DIR))?;
         self.mount_temp_dir()?;
 
-        for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
+        let files = [
+            ("hosts", hosts),
+            ("hostname", &format!("{host_name}\n")),
+            ("nsswitch.conf", "hosts: files\n"),
+        ];
+        for (name, contents) in files {
             let source = format!("{WRITABLE_ROOT}/.{name}");
             let target = format!("/etc/{name}");
+            // The file is created on every machine, so that later files get the same inode numbers.
+            fs::write(self.outside_path(&source), contents)?;
             if Path::new(&target).exists() {
-                fs::write(self.outside_path(&source), contents)?;
                 self.mount(&source, &target, libc::MS_BIND, "")?;
             }
         }

@@ -425,3 +425,51 @@ pub(super) fn syscall_result(rax: u64) -> Result<u64, Errno> {
         Ok(rax)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Command;
+    use crate::linux::image::emulate_instruction;
+    use crate::linux::sandbox::Sandbox;
+    use std::time::Duration;
+
+    /// Runs a shell that handles a signal, and returns its stops after `intervene` has been applied to each.
+    fn stops(intervene: fn(Tracee, Stop) -> Stop) -> Vec<Stop> {
+        let command = Command::new("sh").args(["-c", "trap 'exit 7' USR1; kill -USR1 $$; exit 1"]);
+        let command = command.resolve("/bin/sh".as_ref(), 0);
+        let sandbox = Sandbox::new("n1", "").unwrap();
+        sandbox.provide(&command.paths).unwrap();
+        let tracee = sandbox.exec(&command).unwrap();
+
+        let mut stops = Vec::new();
+        let mut signal = 0;
+        while !matches!(stops.last(), Some(Stop::Exit(_))) {
+            raw::resume(tracee.0, RunUntil::Event, signal).unwrap();
+            let stop = intervene(tracee, tracee.wait().unwrap());
+            stops.push(stop);
+
+            // The loader executes `rdtsc`, whose emulation needs the original description of the signal.
+            signal = match stop {
+                Stop::Signal(signal) if emulate_instruction(tracee, Duration::ZERO).unwrap().is_none() => signal,
+                _ => 0,
+            };
+        }
+
+        tracee.reap();
+        stops
+    }
+
+    #[test]
+    fn interruption_that_arrives_after_another_stop_has_no_effect() {
+        let undisturbed = stops(|_, stop| stop);
+        assert!(undisturbed.contains(&Stop::Signal(libc::SIGUSR1)), "{undisturbed:?}");
+        assert_eq!(undisturbed.last(), Some(&Stop::Exit(libc::W_EXITCODE(7, 0))));
+
+        let interrupted = stops(|tracee, stop| {
+            raw::signal_thread(tracee.0, libc::SIGSTOP);
+            tracee.finish_interruption(stop).unwrap().unwrap()
+        });
+        assert_eq!(interrupted, undisturbed);
+    }
+}

@@ -225,3 +225,29 @@ print('watch %d, mask %x, cookie %d' % struct.unpack_from('iII', os.read(fd, 99)
     let output = run.output();
     assert!(output.ends_with("watch 2, mask 80, cookie 1\n"), "{output}");
 }
+
+#[test]
+fn file_times_do_not_depend_on_whether_the_date_has_passed() {
+    let script = "import os, time
+start = int(time.time())
+time.sleep(5)
+open('file', 'w').write('x')
+print(int(os.path.getmtime('file')) - start)
+os.utime('file', (0, start + 60))
+print(int(os.path.getmtime('file')) - start)
+time.sleep(5)
+os.utime('file')
+print(int(os.path.getmtime('file')) - start)";
+
+    // The years 2001 and 2128.
+    for date_s in [1_000_000_000, 5_000_000_000] {
+        for has_simulated_disk in [false, true] {
+            let run = Run {
+                start_date: Some(std::time::Duration::from_secs(date_s)),
+                has_simulated_disk,
+                ..Run::new(&["python3", "-ISc", script])
+            };
+            assert_eq!(run.output(), "5\n60\n10\n", "{date_s} {has_simulated_disk}");
+        }
+    }
+}

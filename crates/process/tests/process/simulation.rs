@@ -93,6 +93,8 @@ pub(crate) struct Run {
     pub command: Command,
     pub seed: u64,
     pub nodes: u16,
+    /// The date, as the time since the Unix epoch.
+    pub start_date: Option<Duration>,
     /// The fault schedule, as JSON.
     pub faults: String,
     pub crash_model: CrashModel,
@@ -113,6 +115,7 @@ impl Run {
                 .piped(),
             seed: 1,
             nodes: 1,
+            start_date: None,
             faults: "[]".into(),
             crash_model: CrashModel::Ext4,
             has_simulated_disk: false,
@@ -153,7 +156,7 @@ impl Run {
 
         SimulationSpec {
             seed: self.seed,
-            start_date: None,
+            start_date: self.start_date,
             simulator: SimulatorKind::Fast,
             tick,
             duration: end.since_start(),

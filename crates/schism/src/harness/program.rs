@@ -19,6 +19,16 @@ use tokio::sync::watch;
 
 /// The exit codes by which a shell or the dynamic loader reports a missing command or library.
 const NOT_STARTED_CODES: [i32; 2] = [126, 127];
+/// Parts of the messages that accompany those codes. Erlang's `escript` also exits with 127, after any exception.
+const NOT_STARTED_MESSAGES: [&str; 7] = [
+    "not found",
+    "No such file",
+    "Permission denied",
+    "cannot execute",
+    "Exec format error",
+    "error while loading shared libraries",
+    "symbol lookup error",
+];
 
 /// An unmodified program that runs as a node, in simulated time and on the simulated network and disk.
 ///
@@ -292,7 +302,7 @@ impl Program {
         }
 
         let description = child.describe_exit(status);
-        if lacks_command_or_library(status) {
+        if lacks_command_or_library(status, &child.output()) {
             let reason = match &self.install {
                 Some(install) => format!("{description}\nto install its programs: {install}"),
                 None => description.clone(),
@@ -397,7 +407,7 @@ impl Program {
         let status = child.wait().await;
         let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
         let quit_at_start = schism_process::is_orderly_exit(status) && !is_expected && is_starting(host, guard);
-        let is_misconfigured = quit_at_start || lacks_command_or_library(status);
+        let is_misconfigured = quit_at_start || lacks_command_or_library(status, &child.output());
         if !is_misconfigured {
             return std::future::pending().await;
         }
@@ -525,8 +535,10 @@ fn expand_values(
         .collect()
 }
 
-fn lacks_command_or_library(status: ExitStatus) -> bool {
-    status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
+fn lacks_command_or_library(status: ExitStatus, output: &str) -> bool {
+    let has_code = status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code));
+    let ending = last_lines(output);
+    has_code && NOT_STARTED_MESSAGES.iter().any(|message| ending.contains(message))
 }
 
 /// Returns `true` if the host has never stopped, no fault is active, and the cluster has not yet served a request.

@@ -187,20 +187,43 @@ impl Thread {
         }
     }
 
-    /// Handles a call that sets the times of a file. The kernel keeps an explicit time, but would use the real clock
-    /// for the current one.
-    pub(super) fn set_times(&self, dir_fd: Fd, path: Ptr) -> SyscallResult {
+    /// Handles a call that sets the times of a file, and records the modification time of a file in memory.
+    pub(super) fn set_times(&self, call: Call) -> SyscallResult {
+        let (dir_fd, path, times, flags) = match_call!(call, {
+            utime(path: Ptr, times: Ptr) | utimes(path: Ptr, times: Ptr) => (libc::AT_FDCWD, path, times, 0),
+            utimensat(dir_fd: Fd, path: Ptr, times: Ptr, flags: i32) => (dir_fd, path, times, flags),
+        });
         let path = if path == 0 {
             String::new()
         } else {
             self.tracee.read_path(path)?
         };
-        if let Some(file) = self.memory_file(proc_entry(dir_fd, &path).trim_end_matches('/')) {
-            self.machine
-                .file_times
-                .set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME));
-        }
-        Ok(Outcome::Passthrough)
+        let path = self.tracee.proc_path(proc_entry(dir_fd, &path).trim_end_matches('/'));
+        self.execute_call(call)?;
+
+        let file_times = &self.machine.file_times;
+        let file = if flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
+            path.metadata()
+        } else {
+            path.symlink_metadata()
+        };
+        let Some(file) = file.ok().filter(|file| file_times.is_in_memory(file)) else {
+            return SUCCESS;
+        };
+
+        let now = self.machine.clock.read(libc::CLOCK_REALTIME);
+        let explicit = Duration::new(file.mtime().max(0) as u64, file.mtime_nsec() as u32);
+        let modified = match call.number {
+            _ if times == 0 => now,
+            Sysno::utimensat => match self.tracee.read::<[i64; 4]>(times)? {
+                [.., libc::UTIME_OMIT] => return SUCCESS,
+                [.., libc::UTIME_NOW] => now,
+                _ => explicit,
+            },
+            _ => explicit,
+        };
+        file_times.set_modified(file.ino(), modified);
+        SUCCESS
     }
 
     /// Handles a write to a file of the kernel. It passes through, unless it reports assertions, violates the alignment
