@@ -13,6 +13,8 @@ use std::time::Duration;
 pub const PREFIX: &str = "progress: ";
 /// The real time before the first line about an activity, and between two lines, in seconds.
 const INTERVAL_S: u64 = 10;
+/// The length at which a step is cut off. It may quote the output of a program.
+const MAX_STEP_CHARS: usize = 300;
 
 static ACTIVITIES: Mutex<Vec<Weak<Mutex<ActivityState>>>> = Mutex::new(Vec::new());
 
@@ -36,15 +38,22 @@ impl ActivityState {
         let mut line = format!("{PREFIX}{} has taken {} s", self.name, self.real_age_s);
         if let Some((now, end)) = self.position {
             line += &format!(
-                " ({:.1} of {:.1} s on the run's clock)",
+                " ({:.1} s on the run's clock, of at most {:.1} s)",
                 now.as_secs_f64(),
                 end.as_secs_f64()
             );
         }
-        if let Some(step) = self.step.lines().next() {
-            line += &format!("; {step}");
+        if !self.step.is_empty() {
+            let words: Vec<&str> = self.step.split_whitespace().collect();
+            line += &format!("; {:.MAX_STEP_CHARS$}", words.join(" "));
         }
         Some(line)
+    }
+
+    /// Returns the line for the end of an activity that has been reported, so that it does not seem to be waiting still.
+    fn last_line(&self) -> Option<String> {
+        let was_reported = self.real_age_s >= INTERVAL_S;
+        was_reported.then(|| format!("{PREFIX}{} has ended after {} s", self.name, self.real_age_s))
     }
 }
 
@@ -66,7 +75,7 @@ impl Activity {
         Activity(state)
     }
 
-    /// Says what the activity is doing or waiting for. Only the first line is shown.
+    /// Says what the activity is doing or waiting for.
     pub fn set_step(&self, step: impl Into<String>) {
         lock(&self.0).step = step.into();
     }
@@ -77,16 +86,22 @@ impl Activity {
     }
 }
 
+impl Drop for Activity {
+    fn drop(&mut self) {
+        if let Some(line) = lock(&self.0).last_line() {
+            print_line(&line);
+        }
+    }
+}
+
 /// Starts the thread that reports this process's activities on stderr, unless it runs already. Call this outside a run.
 pub fn start_reporting() {
     static START: Once = Once::new();
-    // A process that cannot start the thread only lacks the reports.
     START.call_once(|| {
-        drop(
-            std::thread::Builder::new()
-                .name("progress".into())
-                .spawn(report_forever),
-        )
+        // A process that cannot start the thread only lacks the reports.
+        let _ = std::thread::Builder::new()
+            .name("progress".into())
+            .spawn(report_forever);
     });
 }
 
@@ -108,4 +123,28 @@ pub fn print_line(line: &str) {
     let erase_bar = if stderr.is_terminal() { "\r\x1b[K" } else { "" };
     // A write error cannot be reported.
     let _ = writeln!(stderr, "{erase_bar}{}", escape_control_chars(line));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_slow_activity_reports_what_it_waits_for_and_its_end() {
+        let mut state = ActivityState {
+            name: "the warm-up".into(),
+            position: Some((Duration::from_secs(4), Duration::from_secs(60))),
+            step: "waiting for n2; its last output:\nno quorum".into(),
+            real_age_s: 0,
+        };
+        for _ in 1..INTERVAL_S {
+            assert_eq!(state.tick(), None);
+        }
+        assert_eq!(state.last_line(), None);
+
+        let expected = "progress: the warm-up has taken 10 s (4.0 s on the run's clock, of at most 60.0 s); \
+                        waiting for n2; its last output: no quorum";
+        assert_eq!(state.tick().unwrap(), expected);
+        assert_eq!(state.last_line().unwrap(), "progress: the warm-up has ended after 10 s");
+    }
 }

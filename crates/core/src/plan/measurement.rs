@@ -57,7 +57,7 @@ impl MeasurementProgress {
         }
 
         let activity = self.activity.get_or_init(|| Activity::begin(describe_run(self.seed)));
-        activity.set_position(now.since_start(), quiet_from.since_start());
+        activity.set_position(now.min(quiet_from).since_start(), quiet_from.since_start());
         if now >= quiet_from {
             activity.set_step("waiting for every node to serve the final requests");
         }
