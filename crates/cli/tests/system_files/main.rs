@@ -34,7 +34,9 @@ fn command(dir: &TempDir, arguments: &str) -> Command {
 fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> String {
     let output = command(dir, arguments).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    // Whether progress is reported depends on the speed of the machine.
+    let lines = text.lines().filter(|line| !line.starts_with("progress: "));
+    let line = lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
 
     assert_eq!(
         output.status.code(),
