@@ -126,7 +126,8 @@ fn forbidden_namespaces_are_explained() {
 fn real_network_and_files_are_out_of_reach() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let dir = tempfile::tempdir().unwrap();
+    // A directory in `/tmp` would not even be visible.
+    let dir = tempfile::tempdir_in("/var/tmp").unwrap();
     let path = dir.path().join("socket");
     let _unix_listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
 
