@@ -1,6 +1,8 @@
 //! Two replicated key-value stores that run in a deterministic network simulator: one on Raft, which never has a
 //! split-brain, and a naive dual-primary design, which does.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Read the modules in this order:
 //!
 //! * [`kv`]: the state machine that Raft replicates. Dual-primary shares its sessions, and adds a version to each value.

@@ -153,10 +153,7 @@ fn remove_and_add(voter_count: u16, removed: HostId) -> ScenarioBuilder {
 
     let nodes = scenario.nodes();
     let (voters, learners) = nodes.split_at(voter_count.into());
-    let mut members = Membership {
-        voters: voters.to_vec(),
-        learners: learners.to_vec(),
-    };
+    let mut members = Membership::from_voters(voters.to_vec()).with_learners(learners.to_vec());
     scenario.inject(0..REMOVAL_MS.end, members.clone());
 
     // The node is a member again once the membership faults end.
@@ -172,15 +169,12 @@ fn remove_and_add(voter_count: u16, removed: HostId) -> ScenarioBuilder {
 /// Changes a scenario of [`remove_and_add`], so that the leader restarts while only its own log has the removal.
 fn interrupt_removal(scenario: &mut ScenarioBuilder) {
     let leader = Target::from(FIRST_LEADER);
-    let lost_entries = Messages {
-        from: vec![leader.clone()],
-        to: Vec::new(),
-        kinds: vec![MessageKind::AppendEntries],
-        chaos: MessageChaos {
-            loss_ppm: 1_000_000,
-            ..MessageChaos::NONE
-        },
+    let total_loss = MessageChaos {
+        loss_ppm: 1_000_000,
+        ..MessageChaos::NONE
     };
+    let lost_entries =
+        Messages::between(vec![leader.clone()], Vec::new(), total_loss).with_kinds(vec![MessageKind::AppendEntries]);
 
     let crash_ms = REMOVAL_MS.start + 100;
     let restart_ms = crash_ms + 50;

@@ -146,10 +146,9 @@ impl SystemUnderTest for RaftCluster {
     /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
     /// of a clock by as much as 60 %.
     fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions {
-            max_drift_ppm: 600_000,
-            ..Default::default()
-        }
+        let mut assumptions = schism_core::systems::FaultAssumptions::default();
+        assumptions.max_drift_ppm = 600_000;
+        assumptions
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {

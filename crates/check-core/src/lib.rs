@@ -1,5 +1,7 @@
 //! The checkers that every simulated run needs: histories, linearizability, and the checks of a trace.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Use the `schism-check` crate, which re-exports them and adds file formats and models.
 
 mod finding;

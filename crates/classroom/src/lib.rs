@@ -1,5 +1,7 @@
 //! Lessons and case studies about network failures. Each lesson compares a prediction with a simulation.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * `cli` (feature `cli`): the subcommands that this crate adds.
 //! * [`playground`]: adds the lessons and case studies to the playground's engine.
 //! * [`report`]: reports that compare a lesson's predictions with its measurements.

@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use flate2::read::MultiGzDecoder;
-use schism::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
+use schism_check::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
 use schism_commands::CliError;
 use schism_commands::Terminal;
 use std::fs::File;

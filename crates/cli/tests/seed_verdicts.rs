@@ -4,7 +4,7 @@
 #[path = "cli/exit.rs"]
 mod exit;
 
-use schism::run::System;
+use schism_core::run::System;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;

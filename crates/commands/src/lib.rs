@@ -1,5 +1,7 @@
 //! The `schism` command line: argument parsing, exit codes and progress output, with one module per subcommand.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! [`main`] runs the command line, with the subcommands that other crates add through [`CliExtension`]. The `schism`
 //! executable in `crates/cli` combines them all. In a checkout, `cargo run` starts a smaller one: see [`hand_over`].
 

@@ -1,7 +1,8 @@
 //! The core of the schism testbed: it runs a system, decides the verdict, and reports it.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! A system implements [`systems::Cluster`]. This crate contains none: the Raft store and dual-primary are in `schism-kv`.
-//! To test a service, use the `schism` crate, which adds a smaller interface and `#[schism::test]`.
 //!
 //! The modules follow the stages of a run: [`scenario`], [`plan`], `execute`, [`verdict`] with [`metrics`], and
 //! [`report`]. [`run`] composes them. [`compare`], [`sweep`] and [`runner`] work with several runs.

@@ -1,5 +1,7 @@
 //! A course in which students write the nodes of a cluster in any language, and its grader (`docs/guides/course.md`).
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * `cli`: the `course` command.
 //! * `course`: the steps, trials and grading of a course.
 //! * `sandbox`: the isolation of student programs on Linux.

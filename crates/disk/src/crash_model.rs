@@ -8,6 +8,7 @@ use std::time::Duration;
 /// The rules for which unsynced data survives a power loss.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum CrashModel {
     /// The behaviour of ext4 with default options (`data=ordered`, `commit=5`, `auto_da_alloc`, delayed allocation). A
     /// power loss destroys less data in this model than in `Posix`.
@@ -32,6 +33,7 @@ pub enum CrashModel {
     Posix,
 }
 
+#[doc(hidden)]
 impl CrashModel {
     /// The journal time of a change that no journal commit makes durable.
     pub(crate) const NOT_JOURNALLED: DiskTime = DiskTime::NEVER;

@@ -1,6 +1,8 @@
 //! A model of file contents and their durability across power loss. It is shared by the simulated disks and by the
 //! `schism-files` file system.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`sparse_content`]: sparse file contents.
 //! * [`sim_file`]: a file that tracks its unsynced changes.
 //! * [`lost_data`]: the description of what a file has lost.

@@ -1,5 +1,7 @@
 //! An in-memory file system that loses unsynced data on power loss. Linux only.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`schism_disk`] models the durability of file contents, and `sim_directory` models the durability of directory
 //!   entries.
 //! * [`file_system`]: the file system operations.

@@ -144,6 +144,7 @@ impl ReferenceFs {
             let survives = match self.crash_model {
                 CrashModel::Ext4 => *at <= journal,
                 CrashModel::Posix => self.synced_dirs.iter().any(|(when, dir)| when > at && *dir == path.dir),
+                other => panic!("this test does not know the rules of {other:?}"),
             };
             if survives || view == View::Current {
                 match to {

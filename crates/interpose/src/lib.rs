@@ -1,5 +1,7 @@
 //! Overrides libc's entropy and clocks with a seed and simulated time, on threads that opt in.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Most code does not let its caller supply a clock or a random number generator. `HashMap`, `rand::rng()`, `uuid`,
 //! `SystemTime::now()` and connection pools all end up calling libc. This crate defines functions with the same names
 //! as libc's (symbol interposition), so the program, the standard library and all dependencies call these overrides

@@ -1,4 +1,6 @@
-//! The attributes `#[schism::test]` and `#[schism_openraft::test]`. Use them through those crates, which re-export them.
+//! The attributes `#[schism::test]` and `#[schism_openraft::test]`.
+//!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 
 use proc_macro::TokenStream;
 use proc_macro2::TokenStream as Tokens;
@@ -16,10 +18,10 @@ const BYTES_PER_MB: usize = 1_000_000;
 
 /// Turns a function into a seeded fault-injection test.
 ///
-/// A synchronous function returns the system under test: a new `schism::harness::Service`, or a
-/// `schism::run::System`. The workload and faults are generated from a scenario.
+/// A synchronous function returns the system under test: a new `Service`, a `SystemFile` or a node program.
+/// The workload and faults are generated from a scenario.
 ///
-/// An async function that takes a `schism::harness::Cluster` is a scripted test, which sends requests and injects
+/// An async function that takes a `Cluster` is a scripted test, which sends requests and injects
 /// faults itself.
 ///
 /// # Arguments
@@ -35,7 +37,7 @@ const BYTES_PER_MB: usize = 1_000_000;
 /// * `inconclusive = "allow"`: passes regardless of inconclusive seeds. `inconclusive = 0.1` allows up to 10% of the
 ///   seeds to be inconclusive for any reason. By default, the rule of `schism sweep` applies.
 /// * `nemesis = "faults = 4, max_ms = 2000, ranges = { drift_ppm = 200 }"`: overrides fields of the scenario's nemesis.
-/// * `check_steps = 5_000_000` and `check_memory_mb = 512`: limit the cost of checking one key in one run.
+/// * `check_steps = 5_000_000` and `check_memory_mb = 536`: limit the cost of checking one key in one run.
 #[proc_macro_attribute]
 pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let arguments = parse_macro_input!(arguments as Arguments);
@@ -67,7 +69,7 @@ pub fn openraft_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
         ..function.clone()
     };
     let name = &function.sig.ident;
-    let module = quote!(::schism_openraft::test_entry);
+    let module = quote!(::schism_openraft::__private);
     let run_test = quote! {
         #factory
         #module::run_test(location, #cases, #name);
@@ -150,7 +152,7 @@ impl Arguments {
             .map(|mb| quote!(budget.memory_bytes = #mb as usize * #BYTES_PER_MB;));
         Some(quote! {
             budget: {
-                let mut budget = ::schism::check::linearizability::SearchBudget::default();
+                let mut budget = ::schism::__private::SearchBudget::default();
                 #set_steps
                 #set_memory
                 budget
@@ -161,8 +163,8 @@ impl Arguments {
 
 fn parse_isolation(text: &LitStr) -> syn::Result<Tokens> {
     match text.value().as_str() {
-        "process" => Ok(quote!(::schism::harness::Isolation::Process)),
-        "thread" => Ok(quote!(::schism::harness::Isolation::Thread)),
+        "process" => Ok(quote!(::schism::__private::Isolation::Process)),
+        "thread" => Ok(quote!(::schism::__private::Isolation::Thread)),
         _ => Err(Error::new_spanned(text, "expected \"process\" or \"thread\"")),
     }
 }
@@ -196,7 +198,7 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
         expand_generated(arguments, function)?
     };
 
-    Ok(test_function(function, &quote!(::schism::harness), &run_test))
+    Ok(test_function(function, &quote!(::schism::__private), &run_test))
 }
 
 /// Generates the `#[test]` function. It defines `location`, of the `TestLocation` in `module`, to which `run_test` refers.
@@ -269,9 +271,9 @@ fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Toke
 
     Ok(quote! {
         #test_fn
-        ::schism::harness::TestSettings {
+        ::schism::__private::TestSettings {
             #(#settings,)*
-            ..::schism::harness::TestSettings::new_scripted(location, #scenario, #nodes)
+            ..::schism::__private::TestSettings::new_scripted(location, #scenario, #nodes)
         }
         .run_scripted(#factory, #name);
     })
@@ -302,9 +304,9 @@ fn expand_generated(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tok
     let body = &function.block;
     Ok(quote! {
         fn service() -> #service #body
-        ::schism::harness::TestSettings {
+        ::schism::__private::TestSettings {
             #(#settings,)*
-            ..::schism::harness::TestSettings::new(location, #scenario)
+            ..::schism::__private::TestSettings::new(location, #scenario)
         }
         .run(service);
     })

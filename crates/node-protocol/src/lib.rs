@@ -1,19 +1,12 @@
 //! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`).
 //! `docs/reference/node-protocol.md` specifies the protocol.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
 //! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends
 //! only on the program, the scenario and the seed, not on the speed of the machine. Programs written for Maelstrom
 //! have their own threads and timers, and run as simulated processes instead (see [`schism_process`]).
-//!
-//! ```
-//! use schism::run::System;
-//!
-//! #[schism::test(scenario = "chaos", seeds = 20)]
-//! fn the_store_survives() -> System {
-//!     schism_node_protocol::program("python3 raft.py")
-//! }
-//! ```
 //!
 //! * [`program_system`]: creates a system from a command line or from a system name.
 //! * `cluster`: the nodes and clients of such a system.
@@ -31,7 +24,7 @@ pub use cluster::node_program::{NodeProtocol, NodeService};
 pub use cluster::process_group::{SALT_VAR, SandboxLauncher, set_launcher};
 
 use program_system::ParseProgramError;
-use schism::run::{System, SystemError};
+use schism_core::run::{System, SystemError};
 
 /// Returns a system whose nodes are processes of `command` and serve the key-value workload.
 ///

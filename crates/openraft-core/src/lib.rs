@@ -1,6 +1,8 @@
 //! What every openraft node in the testbed shares, whether it is the built-in store or a user's application. To test an
 //! application, use `schism-openraft`.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`network`]: Raft's RPCs over the host's transport.
 //! * [`membership_changes`] and [`leadership`]: the requests of an administrator.
 //! * [`settings`]: openraft's configuration for a scenario.

@@ -12,7 +12,7 @@ use schism_core::check::linearizability::verify::CertificateError;
 use schism_core::clock::interpose;
 use schism_core::executor::process_table::NodePanic;
 use schism_core::history::History;
-use schism_core::host::Host;
+use schism_core::host::{Host, SimStateAccess};
 use schism_core::kv::{Key, Op, Response, Value};
 use schism_core::network::rpc_transport::RpcError;
 use schism_core::run::{ModelCheckResult, ModelChecker};
@@ -198,10 +198,9 @@ impl<A: Application> SystemUnderTest for ApplicationCluster<A> {
     }
 
     fn assumptions(&self) -> FaultAssumptions {
-        FaultAssumptions {
-            excluded_faults: self.run.application.excluded_faults(),
-            ..FaultAssumptions::default()
-        }
+        let mut assumptions = FaultAssumptions::default();
+        assumptions.excluded_faults = self.run.application.excluded_faults();
+        assumptions
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {

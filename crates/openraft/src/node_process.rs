@@ -13,7 +13,7 @@ use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::vote::RaftTerm;
 use schism_core::fault::effect::ElectionFault;
-use schism_core::host::Host;
+use schism_core::host::{Host, SimStateAccess};
 use schism_core::kv::{self, Response};
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::sim::AbortCause;

@@ -1,17 +1,15 @@
 //! The function that `#[schism_openraft::test]` calls.
 
-pub use schism::harness::TestLocation;
-
 use crate::application::Application;
 use crate::{cluster, commands};
 use proptest::test_runner::Config;
-use schism::harness::{SearchRunner, TestSettings};
 use schism_core::disk::CrashModel;
 use schism_core::fault::kinds::FaultKindId;
 use schism_core::metrics::situations::Situation;
 use schism_core::plan::declared_system;
 use schism_core::runner::Runner;
 use schism_core::scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
+use schism_harness::{SearchRunner, TestLocation, TestSettings};
 use schism_property::{
     Coverage, Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
     is_safe_and_recovers, power_loss_schedules,

@@ -1,5 +1,7 @@
 //! The playground, in which a browser injects faults into simulated stores, and the votes and game of a class.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! This crate contains only what the two stores need, so that it compiles quickly. `schism-classroom` adds lessons, case
 //! studies and other systems as an [`engine::Extension`].
 //!

@@ -4,7 +4,7 @@ use crate::exit_description::{describe_event, describe_exit, exit_reason, is_cra
 use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::executor::process_table::ExitReason;
-use schism_sim::host::Host;
+use schism_sim::host::{Host, SimStateAccess};
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;

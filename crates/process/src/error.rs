@@ -1,6 +1,6 @@
 //! The reasons why a program cannot be simulated.
 
-use schism_sim::host::Host;
+use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::AbortCause;
 use std::io;
 use std::time::Duration;

@@ -1,5 +1,7 @@
 //! Runs unmodified Linux programs on simulated hosts, in virtual time.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! A program that a [`Command`] starts is an ordinary process, which the simulator traces. One thread runs at a time,
 //! in an order that the seed determines. The simulator implements the system calls for time, randomness, sockets and
 //! waiting, and leaves the others to the kernel. The links, clocks, disks and faults of the [`Host`] therefore apply to

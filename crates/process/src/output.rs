@@ -3,7 +3,7 @@
 use crate::exit_description::{exit_reason, has_stack_trace, is_crash};
 use schism_sim::executor::output_attribution;
 use schism_sim::executor::process_table::ExitReason;
-use schism_sim::host::Host;
+use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::TrueTime;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

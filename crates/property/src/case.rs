@@ -181,11 +181,7 @@ impl Case {
         }
 
         if self.has_slow_clock && !excluded.contains(&FaultKindId::Clock) {
-            let slow_clock = Clock {
-                target: FIRST_LEADER.into(),
-                offset_ms: 0,
-                drift_ppm: -667_000,
-            };
+            let slow_clock = Clock::new(FIRST_LEADER).with_drift_ppm(-667_000);
             scenario.inject(whole_case, slow_clock);
         }
 

@@ -1,5 +1,7 @@
 //! Property tests of a replicated system. `tests/split_brain.rs` and `schism-openraft` both use this crate.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`cases`] is a proptest strategy for a cluster, its settings, its clients and its faults.
 //! * [`check_property`] runs those cases on all cores, and [`check_schedules`] runs fixed ones, such as [`every_schedule`]
 //!   within a bound.

@@ -146,10 +146,7 @@ impl MachineEvent {
 
         match self.kind {
             MachineEventKind::Demoted { is_partitioned } => {
-                let demotion = Membership {
-                    voters: others,
-                    learners: vec![target.clone()],
-                };
+                let demotion = Membership::from_voters(others).with_learners(vec![target.clone()]);
                 scenario.inject(rest_of_case, demotion);
                 if is_partitioned {
                     scenario.inject(replacement.start..end_ms, pair_with_first_leader(&target, machines));
@@ -167,7 +164,7 @@ impl MachineEvent {
             MachineEventKind::DiskLost { failed_operation } => {
                 scenario.inject(downtime, Wipe { target: target.clone() });
                 if let Some(at_operation) = failed_operation {
-                    scenario.inject(rest_of_case, single_disk_error(target, at_operation));
+                    scenario.inject(rest_of_case, DiskErrors::new(target).at_operation(at_operation));
                 }
             }
             MachineEventKind::Replaced => {
@@ -179,11 +176,7 @@ impl MachineEvent {
                 truncate,
                 gets_new_disk,
             } => {
-                let damage = CorruptFile {
-                    target: target.clone(),
-                    file: String::new(),
-                    truncate,
-                };
+                let damage = CorruptFile::new(target.clone()).with_truncation(truncate);
                 scenario.inject(downtime, damage);
                 if gets_new_disk {
                     scenario.inject(replacement, Wipe { target });
@@ -195,7 +188,7 @@ impl MachineEvent {
             }
             MachineEventKind::DiskFull => scenario.inject(rest_of_case, FullDisk { target }),
             MachineEventKind::DiskError { at_operation } => {
-                scenario.inject(rest_of_case, single_disk_error(target, at_operation));
+                scenario.inject(rest_of_case, DiskErrors::new(target).at_operation(at_operation));
             }
             MachineEventKind::TornWrite { at_operation } | MachineEventKind::TornCompaction { at_operation } => {
                 self.lose_power_twice(scenario, target, at_operation);
@@ -225,10 +218,7 @@ impl MachineEvent {
     /// Makes `target` campaign while it is isolated, and crashes the leader when it returns.
     fn lose_leader(&self, scenario: &mut ScenarioBuilder, target: &Target, campaigns: u64) {
         let return_ms = self.replacement().end;
-        let isolation = Isolate {
-            target: target.clone(),
-            from_clients: false,
-        };
+        let isolation = Isolate::new(target.clone());
         scenario.inject(self.at_ms..return_ms, isolation);
 
         for campaign in 1..=campaigns {
@@ -245,13 +235,7 @@ impl MachineEvent {
     /// Isolates the first leader from its peers, and crashes it `delay_ms` after it has truncated its log.
     fn discard_backlog(&self, scenario: &mut ScenarioBuilder, delay_ms: u64) {
         let target = Target::from(FIRST_LEADER);
-        scenario.inject(
-            BACKLOG_ISOLATION_MS,
-            Isolate {
-                target: target.clone(),
-                from_clients: false,
-            },
-        );
+        scenario.inject(BACKLOG_ISOLATION_MS, Isolate::new(target.clone()));
 
         let mut crash = Fault::new(BACKLOG_ISOLATION_MS.end, Some(self.downtime_ms), Crash { target });
         crash.when = Some(Trigger {
@@ -277,14 +261,9 @@ impl MachineEvent {
 
     /// Interrupts a disk operation of `target` in each half of the rest of the case.
     fn lose_power_twice(&self, scenario: &mut ScenarioBuilder, target: Target, at_operation: u64) {
+        let mut power_loss = PowerLoss::new(target).with_torn_writes(true).at_operation(at_operation);
         // Only a compaction writes anywhere but at the end of the journal.
-        let from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
-        let power_loss = PowerLoss {
-            target,
-            torn: true,
-            at_operation: Some(at_operation),
-            from_seek,
-        };
+        power_loss.from_seek = matches!(self.kind, MachineEventKind::TornCompaction { .. });
 
         let end_ms = scenario.settings.timing.duration_ms;
         let restart_ms = self.at_ms.midpoint(end_ms);
@@ -301,12 +280,5 @@ fn pair_with_first_leader(target: &Target, machines: Vec<Target>) -> Partition {
         .partition(|machine| machine == target || *machine == leader);
     Partition {
         groups: vec![pair, others],
-    }
-}
-
-fn single_disk_error(target: Target, at_operation: u64) -> DiskErrors {
-    DiskErrors {
-        target,
-        at_operation: Some(at_operation),
     }
 }

@@ -103,16 +103,13 @@ impl ScenarioBuilder {
         let mut followers = self.nodes();
         let leader = followers.remove(0);
 
-        let late_responses = Messages {
-            from: followers.clone(),
-            to: vec![leader.clone()],
-            kinds: vec![MessageKind::AppendEntriesReply],
-            chaos: MessageChaos {
-                reorder_ppm: 1_000_000,
-                reorder_ms: STALL_MS.end,
-                ..MessageChaos::NONE
-            },
+        let delays = MessageChaos {
+            reorder_ppm: 1_000_000,
+            reorder_ms: STALL_MS.end,
+            ..MessageChaos::NONE
         };
+        let late_responses = Messages::between(followers.clone(), vec![leader.clone()], delays)
+            .with_kinds(vec![MessageKind::AppendEntriesReply]);
         self.inject(LATE_RESPONSES_MS, late_responses);
 
         let lost_requests = OneWay {
@@ -121,11 +118,7 @@ impl ScenarioBuilder {
         };
         self.inject(STALL_MS, lost_requests);
 
-        let slow_clock = Clock {
-            target: leader,
-            offset_ms: 0,
-            drift_ppm: -900_000,
-        };
+        let slow_clock = Clock::new(leader).with_drift_ppm(-900_000);
         self.inject(STALL_MS, slow_clock);
     }
 

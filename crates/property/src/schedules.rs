@@ -60,12 +60,7 @@ fn lose_power_in_turn(at_operation: u64) -> ScenarioBuilder {
 
     // The first leader comes last, so that no election interrupts the writes to its followers.
     for target in scenario.nodes().into_iter().rev() {
-        let power_loss = PowerLoss {
-            target,
-            torn: true,
-            at_operation: Some(at_operation),
-            from_seek: false,
-        };
+        let power_loss = PowerLoss::new(target).with_torn_writes(true).at_operation(at_operation);
         for _ in 0..2 {
             scenario.inject(start_ms..start_ms + POWER_LOSS_MS, power_loss.clone());
             start_ms += POWER_LOSS_MS + RESTART_MS;

@@ -45,6 +45,7 @@ pub struct SweepTolerance {
 /// A failure that a system is known to have. A sweep or test counts it without failing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct KnownFailure {
     /// The symptom as a sweep prints it, such as `linearizability: inconsistent read`, or its beginning.
     pub symptom: String,
@@ -53,7 +54,16 @@ pub struct KnownFailure {
 }
 
 impl KnownFailure {
+    /// Creates a known failure from its symptom and the reason for accepting it.
+    pub fn new(symptom: impl Into<String>, because: impl Into<String>) -> KnownFailure {
+        KnownFailure {
+            symptom: symptom.into(),
+            because: because.into(),
+        }
+    }
+
     /// Returns `true` if this failure excuses `symptom`. One with an empty symptom excuses nothing.
+    #[doc(hidden)]
     pub fn matches(&self, symptom: &str) -> bool {
         !self.symptom.is_empty() && symptom.starts_with(&self.symptom)
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// scenario generates an excluded fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct FaultAssumptions {
     /// The permitted numbers of nodes, such as `[3, 5]`. The default permits 1 to 15.
     pub nodes: Vec<u16>,

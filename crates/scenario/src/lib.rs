@@ -1,5 +1,7 @@
 //! The inputs of a run, with one type for each stage.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! ```text
 //! Scenario --measure--> Generator --seed--> RunSpec --execute--> Recording
 //!                                              ^                     |

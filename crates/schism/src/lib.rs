@@ -1,73 +1,167 @@
-//! Tests a distributed service in a deterministic simulator, under injected faults.
+//! Tests a distributed service in a deterministic simulator, under partitions, crashes and disk faults.
 //!
-//! # Test a service
+//! Implement [`Service`], and return it from a function with the [`macro@test`] attribute. Each seed generates clients
+//! and faults, and checks the responses against a [`model`]. A failure is minimized, and printed with the command that
+//! replays it.
 //!
-//! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
-//! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
-//! provides a node's clock and disk, [`time`] has the instants of each clock, and [`fault`] defines the faults that a
-//! scripted test can inject. [`sometimes!`] and [`buggify!`] instrument the service's own code. A node is either an
-//! unmodified binary (`docs/guides/existing-service.md` in the repository) or code in the test's process
-//! (`docs/guides/test-a-service.md`).
+//! This counter keeps its total in memory. The test finds that a crash loses acknowledged additions:
 //!
-//! # Other crates
+//! ```test_harness
+//! use schism::net::{TcpListener, TcpStream};
+//! use schism::prelude::*;
+//! use std::{io, sync::Arc};
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
 //!
-//! The Raft store and dual-primary are in `schism-kv`, and `schism-openraft` tests openraft applications.
-//! The `schism` command is in the `schism-cli` package. The checkers are in [`schism_check`], which can also be used on
-//! its own.
+//! async fn serve() -> io::Result<()> {
+//!     let listener = TcpListener::bind("0.0.0.0:80").await?;
+//!     let mut total = 0;
+//!     loop {
+//!         let (mut stream, _) = listener.accept().await?;
+//!         if let Ok(amount) = stream.read_u64().await {
+//!             total += amount;
+//!             let _ = stream.write_u64(total).await;
+//!         }
+//!     }
+//! }
+//!
+//! async fn add(amount: u64) -> io::Result<u64> {
+//!     let mut stream = TcpStream::connect("n1:80").await?;
+//!     stream.write_u64(amount).await?;
+//!     stream.read_u64().await
+//! }
+//!
+//! struct VolatileCounter;
+//!
+//! impl SystemUnderTest for VolatileCounter {}
+//!
+//! impl Service for VolatileCounter {
+//!     type Model = Counter;
+//!
+//!     fn model(&self) -> Counter {
+//!         Counter
+//!     }
+//!
+//!     async fn run_node(self: Arc<Self>, _: Host) {
+//!         serve().await.unwrap();
+//!     }
+//!
+//!     async fn call(&self, _: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
+//!         let result = match *call.op {
+//!             CounterOp::Add(amount) => add(amount).await,
+//!             CounterOp::Read => add(0).await,
+//!         };
+//!         match result {
+//!             Ok(total) => CallResult::Ok(Some(total)),
+//!             Err(error) => error.into(),
+//!         }
+//!     }
+//! }
+//!
+//! #[schism::test]
+//! #[should_panic(expected = "linearizability")]
+//! fn additions_are_kept() -> VolatileCounter {
+//!     VolatileCounter
+//! }
+//! ```
+//!
+//! An async test takes a [`Cluster`] instead, and chooses its own requests and faults. For an application on openraft,
+//! use the crate `schism-openraft`. In the repository, `docs/guides/test-a-service.md` is the tutorial, and
+//! `docs/reference/stability.md` lists what later versions keep.
 //!
 //! # Features
 //!
 //! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
 //!   Other platforms need `--cfg tokio_unstable`.
-//! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies
-//!   `files`.
+//! * `process` (default): `Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
 //! * `files`: a data directory on a simulated disk for each node (Linux only).
-//! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
+//! * `system-file`: `SystemFile`, which makes a test of a file that the `schism` command runs.
+//! * `node-program`: the module `node_program`, for nodes that exchange JSON lines.
+//! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries, in [`net`].
 
-// rustdoc does not receive `RUSTFLAGS`.
-#[cfg(not(any(
-    tokio_unstable,
-    all(feature = "interpose", target_os = "linux", target_env = "gnu"),
-    doc,
-    doctest
-)))]
-compile_error!(
-    "runs would not be deterministic. On Linux, enable schism's default feature `interpose`. On other platforms, \
-     add to .cargo/config.toml: [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (the RUSTFLAGS environment \
-     variable overrides this setting)"
-);
+pub mod net;
+pub mod prelude;
 
-pub mod harness;
-
-pub use harness::prelude;
-#[doc(no_inline)]
-pub use schism_check::{self as check, history};
-#[doc(no_inline)]
-pub use schism_core::{kv, run, scenario, shrink, systems};
+pub use schism_core::systems::SystemUnderTest;
+pub use schism_harness::{CallRequest, CallResult, ClientError, Cluster, FaultHandle, HostNames, Service};
+#[cfg(feature = "process")]
+pub use schism_harness::{Program, ProgramError, StopSignal};
 pub use schism_macros::test;
-#[doc(inline)]
-pub use schism_sim::{buggify, net, sometimes};
-#[doc(no_inline)]
-pub use schism_trace::{self as trace, rng, time};
+pub use schism_sim::{buggify, sometimes};
+#[cfg(feature = "system-file")]
+pub use schism_system_file::{SystemFile, SystemFileError};
 
-/// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
+/// The faults for [`Cluster::inject`], and the limits of what a service tolerates.
+///
+/// `docs/reference/faults.md` in the repository describes each kind.
 pub mod fault {
-    #[doc(inline)]
-    pub use schism_sim::fault::kinds;
-    #[doc(inline)]
-    pub use schism_sim::fault::schedule::{Fault, Target};
+    pub use schism_core::systems::{FaultAssumptions, KnownFailure};
+    pub use schism_sim::fault::kinds::{
+        Bridge, Clock, Command, CorruptFile, CorruptReads, Crash, CrashProcess, DiskErrors, ElectionTimeout, FaultKind,
+        FaultKindId, Flapping, FullDisk, Hold, Isolate, Latency, LeadershipTransfer, LostSync, MajoritiesRing,
+        Membership, Messages, OneWay, Partition, Pause, PauseProcess, PowerLoss, Reset, SlowDisk, Stop, Wipe,
+    };
+    pub use schism_sim::fault::message_chaos::MessageChaos;
+    pub use schism_sim::fault::schedule::Target;
 }
 
-/// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
+/// The simulated machine of a node or client: its clock, disk, random numbers and tasks.
 pub mod host {
-    #[cfg(feature = "tonic")]
-    #[doc(inline)]
-    pub use schism_sim::net::grpc;
-    #[cfg(feature = "hyper")]
-    #[doc(inline)]
-    pub use schism_sim::net::http;
-    #[doc(inline)]
-    pub use schism_sim::{
-        disk::block_device, host::Host, host::lock, network::datagram_socket, network::stream, network::stream_listener,
+    pub use schism_sim::disk::block_device::BlockDevice;
+    pub use schism_sim::disk::sim_disk::DiskFile;
+    pub use schism_sim::host::Host;
+    pub use schism_sim::host::process_signals::StopHandler;
+    pub use schism_trace::{HostId, KeyScope, Role};
+}
+
+/// The key-value operations that scenarios generate. A [`WorkloadModel`](model::WorkloadModel) maps them to its own.
+pub mod kv {
+    pub use schism_trace::kv::{Key, Op, RequestId, Response, Value};
+}
+
+/// The requests and results of [`SystemUnderTest::reconfigure`].
+pub mod membership {
+    pub use schism_core::systems::{
+        Members, MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult,
     };
+    pub use schism_trace::HostSet;
+}
+
+/// The specifications against which responses are checked.
+///
+/// For your own, implement [`Model`](model::Model) and [`WorkloadModel`](model::WorkloadModel).
+pub mod model {
+    pub use schism_core::check::{Model, OperationTimes};
+    pub use schism_harness::models::{
+        Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
+        QueueResponse, Register, Set, SetOp, SetResponse,
+    };
+    pub use schism_harness::{Consistency, ConvergentModel, Update, WorkloadModel};
+}
+
+/// Nodes in any language, which exchange JSON lines with the simulator.
+///
+/// ```no_run,test_harness
+/// use schism::node_program::{System, program};
+///
+/// #[schism::test(scenario = "chaos")]
+/// fn store_is_linearizable() -> System {
+///     program("python3 raft.py")
+/// }
+/// ```
+#[cfg(feature = "node-program")]
+pub mod node_program {
+    pub use schism_core::run::System;
+    pub use schism_node_protocol::{NodeService, program, program_with_service};
+}
+
+/// The instants of each clock. A span of any clock is a [`Duration`](std::time::Duration).
+pub mod time {
+    pub use schism_trace::time::{LocalTime, ScenarioTime, TrueTime, WallTime};
+}
+
+/// The items to which the test attribute expands.
+#[doc(hidden)]
+pub mod __private {
+    pub use schism_core::check::SearchBudget;
+    pub use schism_harness::{Isolation, TestLocation, TestSettings};
 }

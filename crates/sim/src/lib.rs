@@ -1,5 +1,7 @@
 //! The schism simulator: hosts, links, disks, clocks and fault injection.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Tests should depend on the `schism` crate, which re-exports what they need. Each module imports only those below it:
 //!
 //! * [`sim`]: the turmoil-based and event-driven simulators.

@@ -1,6 +1,8 @@
 //! Presentations of simulated runs. A slide names the event to which it plays instead of a time, and its statements
 //! are checked against the runs. `docs/reference/slides.md` describes the format.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`Deck`]: a file of slides, with the scenarios and systems that they show.
 //! * [`Slide`]: one slide, as a deck or a lesson file has it.
 //! * [`Presentation`]: slides that have been checked against their runs, and the page that plays them (`page/`).

@@ -3,7 +3,7 @@
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::InvalidUri;
 use hyper::{Method, Request, Response, Uri};
-use schism::kv::Op;
+use schism_core::kv::Op;
 use schism_process::{PlaceholderError, Placeholders};
 use serde::Deserialize;
 use serde_json::Value as Json;

@@ -1,17 +1,9 @@
 //! Tests unmodified servers. A *system file* describes the programs of a node and the protocol of its clients;
 //! `docs/reference/system-files.md` in the repository specifies the format.
 //!
-//! [`SystemFile`] is a [`Service`](schism::harness::Service), so the file that the `schism` command runs is also a test:
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
-//! ```no_run
-//! use schism_system_file::{SystemFile, SystemFileError};
-//!
-//! #[schism::test]
-//! fn store_is_linearizable() -> Result<SystemFile, SystemFileError> {
-//!     SystemFile::load("system.toml")?.with_parameter("read_mode", "quorum")
-//! }
-//! ```
-//!
+//! [`SystemFile`] is a [`Service`](schism_harness::Service), so the file that the `schism` command runs is also a test.
 //! The modules are the parts that `schism-wall-clock` reuses to run the same file in real time.
 
 // * `spec`, `http_spec`: the contents of a file. `parse` reads and validates them.
@@ -34,5 +26,5 @@ mod simulated_hosts;
 pub mod spec;
 
 /// An error in a system file, with its location and a remedy.
-pub use schism::scenario::ScenarioError as SystemFileError;
+pub use schism_core::scenario::ScenarioError as SystemFileError;
 pub use service::{SystemFile, register_systems};

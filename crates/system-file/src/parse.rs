@@ -7,20 +7,20 @@ use crate::SystemFileError;
 use crate::http_spec::{BodyCondition, HttpSpec, RequestError, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
 use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
-use schism::check::CheckName;
-use schism::harness::{
-    ClusterLayout, InitialLeader, ListDefinition, NodeGroup, NodeSelection, PlaceholderDefinitions, Program,
-};
-use schism::kv::{Key, Op};
-use schism::scenario::name_suggestions::allowed_names_help;
-use schism::scenario::stores::SYSTEM_FILES;
-use schism::scenario::system_names::split_parameters;
-use schism::scenario::{
+use schism_core::check::CheckName;
+use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use schism_core::kv::{Key, Op};
+use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_core::scenario::stores::SYSTEM_FILES;
+use schism_core::scenario::system_names::split_parameters;
+use schism_core::scenario::{
     FaultAssumptions, HostSettings, Hostnames, KnownFailure, SystemExpectation, TomlDocument, find_built_in,
     size_limits,
 };
-use schism::trace::HostId;
-use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use schism_core::trace::HostId;
+use schism_harness::{
+    ClusterLayout, InitialLeader, ListDefinition, NodeGroup, NodeSelection, PlaceholderDefinitions, Program,
+};
 use schism_process::{DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -148,7 +148,7 @@ impl SystemSpec {
 
     /// Parses and validates a system file. `file` is the name used in errors.
     fn parse(file: &str, text: &str, path: Option<PathBuf>) -> Checked<SystemSpec> {
-        let text = &schism::scenario::normalize_line_endings(text);
+        let text = &schism_core::scenario::normalize_line_endings(text);
         let document = TomlDocument {
             file,
             text,
@@ -578,7 +578,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     fn validate_known_failure(&self, table: &Value<'_>) -> Checked {
-        let KnownFailure { symptom, because } = self.document.deserialize(table)?;
+        let KnownFailure { symptom, because, .. } = self.document.deserialize(table)?;
         let check = symptom.split(':').next().unwrap_or_default();
         if serde_json::from_value::<CheckName>(check.into()).is_err() {
             let help = "copy the symptom from the summary of a sweep; it starts with the name of a check";

@@ -1,13 +1,13 @@
 //! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
 
-use schism::check::linearizability::verify::{CertificateError, verify_model_violation};
-use schism::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
-use schism::harness::WorkloadModel;
-use schism::harness::models::{Queue, QueueOp, QueueResponse};
-use schism::history::{History, Operation, OperationStatus};
-use schism::kv::{Response, Value};
-use schism::run::{ModelCheckResult, ModelChecker};
-use schism::trace::time::ScenarioTime;
+use schism_core::check::linearizability::verify::{CertificateError, verify_model_violation};
+use schism_core::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
+use schism_core::history::{History, Operation, OperationStatus};
+use schism_core::kv::{Response, Value};
+use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::trace::time::ScenarioTime;
+use schism_harness::WorkloadModel;
+use schism_harness::models::{Queue, QueueOp, QueueResponse};
 use std::collections::BTreeSet;
 
 /// Checks a history against the model of `schism check --model queue`, but reports every lost item instead of only the
@@ -167,9 +167,9 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::history::Acknowledger;
-    use schism::kv::{Key, Op, RequestId};
-    use schism::trace::HostId;
+    use schism_core::history::Acknowledger;
+    use schism_core::kv::{Key, Op, RequestId};
+    use schism_core::trace::HostId;
     use std::time::Duration;
 
     /// A call in a sequential history.

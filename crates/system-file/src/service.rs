@@ -7,22 +7,22 @@ use crate::operator::{Operator, SetupPhase};
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
-use schism::harness::{
-    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service, SystemUnderTest,
-    run_target_for_service,
-};
-use schism::host::Host;
-use schism::kv::{Op, RequestId, Response};
-use schism::run::{RunTarget, System, SystemError};
-use schism::scenario::stores::SYSTEM_FILES;
-use schism::scenario::{RunSettings, is_system_file};
-use schism::systems::{
+use schism_core::host::operator_commands::ADD_MEMBER;
+use schism_core::host::{Host, SimStateAccess};
+use schism_core::kv::{Op, RequestId, Response};
+use schism_core::run::{RunTarget, System, SystemError};
+use schism_core::scenario::stores::SYSTEM_FILES;
+use schism_core::scenario::{RunSettings, is_system_file};
+use schism_core::sim::AbortCause;
+use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
+use schism_core::systems::{
     Deployment, FaultAssumptions, HostSettings, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest,
     SystemProperties,
 };
-use schism_core::host::operator_commands::ADD_MEMBER;
-use schism_core::sim::AbortCause;
-use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
+use schism_harness::{
+    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service, SystemUnderTest,
+    run_target_for_service,
+};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -3,12 +3,13 @@
 use crate::clients::adapter::{AdapterPipes, python_path};
 use crate::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use crate::spec::AdapterConfig;
-use schism::harness::Program;
-use schism::net::TcpStream;
-use schism::scenario::stores::PYTHON_MODULES;
-use schism::trace::HostId;
+use schism_core::host::SimStateAccess;
 use schism_core::host::current_host;
+use schism_core::net::TcpStream;
 use schism_core::network::ip_address::host_address;
+use schism_core::scenario::stores::PYTHON_MODULES;
+use schism_core::trace::HostId;
+use schism_harness::Program;
 use schism_process::{Command, TEMP_DIR};
 use std::error::Error;
 use std::io;

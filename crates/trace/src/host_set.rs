@@ -10,6 +10,30 @@ use std::fmt;
 pub struct HostSet(u64);
 
 impl HostSet {
+    /// Returns whether the set contains `host`.
+    pub fn contains(self, host: HostId) -> bool {
+        self.0 >> host.index() & 1 == 1
+    }
+
+    /// Returns whether the set is empty.
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Returns the number of hosts in the set.
+    pub fn len(self) -> usize {
+        self.0.count_ones() as usize
+    }
+
+    /// Iterates over the hosts in ascending order.
+    pub fn iter(self) -> impl Iterator<Item = HostId> {
+        (0..64u16).map(HostId).filter(move |host| self.contains(*host))
+    }
+}
+
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl HostSet {
     /// The empty set.
     pub const EMPTY: HostSet = HostSet(0);
 
@@ -33,21 +57,6 @@ impl HostSet {
         self.intersection(voters).len() * 2 > voters.len()
     }
 
-    /// Returns whether the set contains `host`.
-    pub fn contains(self, host: HostId) -> bool {
-        self.0 >> host.index() & 1 == 1
-    }
-
-    /// Returns whether the set is empty.
-    pub fn is_empty(self) -> bool {
-        self.0 == 0
-    }
-
-    /// Returns the number of hosts in the set.
-    pub fn len(self) -> usize {
-        self.0.count_ones() as usize
-    }
-
     /// Returns the hosts that are in either set.
     pub fn union(self, other: HostSet) -> HostSet {
         HostSet(self.0 | other.0)
@@ -61,11 +70,6 @@ impl HostSet {
     /// Returns the hosts that are in `self` but not in `other`.
     pub fn difference(self, other: HostSet) -> HostSet {
         HostSet(self.0 & !other.0)
-    }
-
-    /// Iterates over the hosts in ascending order.
-    pub fn iter(self) -> impl Iterator<Item = HostId> {
-        (0..64u16).map(HostId).filter(move |host| self.contains(*host))
     }
 }
 

@@ -62,6 +62,7 @@ impl Op {
     }
 
     /// Returns the same operation on `key`.
+    #[doc(hidden)]
     pub fn with_key(self, key: Key) -> Op {
         match self {
             Op::Get { .. } => Op::Get { key },
@@ -89,6 +90,7 @@ impl Op {
     }
 
     /// Returns the value that the operation writes if it takes effect.
+    #[doc(hidden)]
     pub fn written_value(&self) -> Option<Value> {
         match *self {
             Op::Put { value, .. } => Some(value),

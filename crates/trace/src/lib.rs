@@ -1,5 +1,7 @@
 //! The event trace of a run, and its digest.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! Nodes, client hosts and the fault injector all record events. The order in which they emit events is not
 //! significant: [`Trace::sort`] orders events by time, host and per-host sequence number. The [`digest`] is a stable
 //! hash over a stable encoding of the trace. This crate defines only shared types and does not depend on any system
@@ -42,6 +44,7 @@ pub const RECORDS_PER_LEASE: u32 = 8;
 #[serde(transparent)]
 pub struct HostId(pub u16);
 
+#[doc(hidden)]
 impl HostId {
     /// The pseudo-host that represents the simulator and records faults.
     pub const WORLD: HostId = HostId(0);

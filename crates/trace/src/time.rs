@@ -109,6 +109,7 @@ macro_rules! instant_type {
             /// Panics if `step` is zero.
             #[inline]
             #[must_use]
+            #[doc(hidden)]
             pub fn round_up(self, step: Duration) -> Self {
                 let step = step.whole_nanos();
                 Self(self.0.div_ceil(step).saturating_mul(step))
@@ -120,6 +121,7 @@ macro_rules! instant_type {
             /// Panics if `step` is zero.
             #[inline]
             #[must_use]
+            #[doc(hidden)]
             pub fn round_down(self, step: Duration) -> Self {
                 Self(self.0 - self.0 % step.whole_nanos())
             }
@@ -189,6 +191,7 @@ instant_type! {
     WallTime
 }
 
+#[doc(hidden)]
 impl TrueTime {
     /// Returns the scenario time at this instant, in a run whose warm-up ends at `scenario_start`.
     #[inline]
@@ -197,6 +200,7 @@ impl TrueTime {
     }
 }
 
+#[doc(hidden)]
 impl ScenarioTime {
     /// Returns the true time at this instant, in a run whose warm-up ends at `scenario_start`.
     #[inline]

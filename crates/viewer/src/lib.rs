@@ -1,5 +1,7 @@
 //! Trace presentation: the HTML viewer and terminal output.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`html_page`] builds the viewer as a self-contained HTML file, and [`columnar_encoding`] encodes its data.
 //! * [`event_templates`] holds the text template for each kind of event, and [`event_format`] formats an event as one
 //!   line.

@@ -1,6 +1,8 @@
 //! Runs a system file as real processes on the wall clock, with the simulator's fault schedule, workload and checks. This
 //! checks the results of the simulator. Linux only. See `docs/guides/wall-clock.md`.
 //!
+//! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
+//!
 //! * [`cli`]: the `real` command.
 //! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
 //! * `supervisor`: the process that owns a run.

@@ -4,10 +4,10 @@
 //! exclusivity. The other checks must hold under any delay, so their violations always stand.
 
 use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN};
-use schism::check::{CheckName, Violation, format_seconds};
-use schism::run::{CompletedRun, InconclusiveReason, UnmetRequirement};
-use schism::trace::time::ScenarioTime;
+use schism_core::check::{CheckName, Violation, format_seconds};
 use schism_core::compare::unmet_expectations;
+use schism_core::run::{CompletedRun, InconclusiveReason, UnmetRequirement};
+use schism_core::trace::time::ScenarioTime;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -117,9 +117,9 @@ fn describe_overload(
 mod tests {
     use super::*;
     use crate::scheduling_delay::DelaySample;
-    use schism::check::Certificate;
-    use schism::run::{LivenessResult, RunOptions, Verdict, run};
-    use schism::scenario::Scenario;
+    use schism_core::check::Certificate;
+    use schism_core::run::{LivenessResult, RunOptions, Verdict, run};
+    use schism_core::scenario::Scenario;
     use schism_kv::RAFT;
 
     const SECOND: Duration = Duration::from_secs(1);

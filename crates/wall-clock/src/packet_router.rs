@@ -11,12 +11,12 @@ use rustix::time::{
     ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime, timerfd_create,
     timerfd_settime,
 };
-use schism::trace::time::TrueTime;
-use schism::trace::{DropReason, HostId, MessageKind};
 use schism_core::host::sim_state::SimState;
 use schism_core::network::ip_address::host_at_address;
 use schism_core::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
 use schism_core::network::sim_network::{MessageMeta, OutgoingMessage, SentMessage};
+use schism_core::trace::time::TrueTime;
+use schism_core::trace::{DropReason, HostId, MessageKind};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;

@@ -2,9 +2,9 @@
 
 use crate::network_namespaces::NetworkNamespaces;
 use crate::node_processes::{data_dir, read_lossy, spawn};
-use schism::harness::{ClusterLayout, Program};
-use schism::scenario::stores::PYTHON_MODULES;
-use schism::trace::HostId;
+use schism_core::scenario::stores::PYTHON_MODULES;
+use schism_core::trace::HostId;
+use schism_harness::{ClusterLayout, Program};
 use schism_system_file::clients::adapter::{AdapterPipes, python_path};
 use schism_system_file::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use schism_system_file::spec::AdapterConfig;

@@ -7,18 +7,20 @@ use super::running_store::RunningStore;
 use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
-use schism::check::CheckName;
-use schism::harness::run_target_for_service;
-use schism::run::{CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement};
-use schism::scenario::{RunSettings, RunSpec};
-use schism::trace::Trace;
+use schism_core::check::CheckName;
 use schism_core::disk::linux_namespaces::sandboxed_command;
 use schism_core::environment::{Diagnosis, Feature};
 use schism_core::fault::message_chaos::MessageFault;
 use schism_core::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
 use schism_core::progress;
+use schism_core::run::{
+    CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement,
+};
+use schism_core::scenario::{RunSettings, RunSpec};
 use schism_core::sim::SimOutput;
+use schism_core::trace::Trace;
 use schism_core::verdict::checks::check_run;
+use schism_harness::run_target_for_service;
 use schism_system_file::spec::SystemSpec;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};

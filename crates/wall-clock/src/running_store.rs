@@ -1,9 +1,9 @@
 //! A store whose nodes are already running, as its clients and the checks see it.
 
-use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service, SystemUnderTest};
-use schism::host::Host;
-use schism::kv::{Op, RequestId, Response};
-use schism::systems::{OperationText, SystemProperties};
+use schism_core::host::Host;
+use schism_core::kv::{Op, RequestId, Response};
+use schism_core::systems::{OperationText, SystemProperties};
+use schism_harness::{CallRequest, CallResult, Consistency, KeyValue, Service, SystemUnderTest};
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Runs `system.toml` from `cargo test`.
 
-use schism_system_file::{SystemFile, SystemFileError};
+use schism::{SystemFile, SystemFileError};
 
 fn store() -> Result<SystemFile, SystemFileError> {
     SystemFile::load("system.toml")?.with_parameter("server", env!("CARGO_BIN_EXE_quorum-kv"))

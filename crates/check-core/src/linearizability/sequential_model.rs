@@ -71,6 +71,7 @@ pub trait Model {
     ///
     /// Returns `None` if no such algorithm applies. `schism_check::check` falls back to the search if this method
     /// returns `None` or [`ModelVerdict::Inconclusive`].
+    #[doc(hidden)]
     fn fast_check(
         &self,
         _history: &[Invocation<&Self::Op, &Self::Ret>],

@@ -95,6 +95,7 @@ impl Model for Set {
     }
 }
 
+#[doc(hidden)]
 impl Set {
     /// Checks eventual consistency, like Maelstrom's `g-set` workload.
     ///

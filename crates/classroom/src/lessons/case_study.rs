@@ -13,11 +13,11 @@ use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::variant_comparison::run_variant;
-use schism::rng;
-use schism::run::RunError;
-use schism::scenario::name_suggestions::allowed_names_help;
-use schism::trace::digest::Digest;
 use schism_core::metrics::request_spans::RequestTimeline;
+use schism_core::rng;
+use schism_core::run::RunError;
+use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_core::trace::digest::Digest;
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -163,7 +163,7 @@ pub(crate) fn case_names() -> Vec<&'static str> {
 }
 
 fn parse_embedded(name: &str, text: &str) -> CaseStudy {
-    let text = schism::scenario::normalize_line_endings(text);
+    let text = schism_core::scenario::normalize_line_endings(text);
     let case: CaseStudy = toml::from_str(&text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
     assert_eq!(case.name, name, "a case must be named after its file");
     case

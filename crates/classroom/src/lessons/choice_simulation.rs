@@ -12,8 +12,8 @@ use super::predictions::{
 };
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
 use super::variant_comparison::run_variant;
-use schism::run::RunError;
-use schism::scenario::name_suggestions::allowed_names_help;
+use schism_core::run::RunError;
+use schism_core::scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;
 
 /// The result of checking one success criterion.
@@ -180,7 +180,7 @@ impl RunCache<'_> {
 /// has no simulation. Criteria with the same parameters share one run.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`schism::run::run`].
+/// Returns an error if the simulation cannot be run; see [`schism_core::run::run`].
 ///
 /// # Panics
 /// Panics if the choice has not been validated or the lesson's code panics.

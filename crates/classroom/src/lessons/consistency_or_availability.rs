@@ -15,10 +15,10 @@ use super::replication_helpers::{
     partition_derived_values, percent_served, run_checked, settled_period, site,
 };
 use super::simulation_helpers::Period;
-use schism::kv::Op;
-use schism::run::{CompletedRun, RunError, System, generate};
-use schism::scenario::{RunSpec, Scenario};
 use schism_core::fault::schedule::Fault;
+use schism_core::kv::Op;
+use schism_core::run::{CompletedRun, RunError, System, generate};
+use schism_core::scenario::{RunSpec, Scenario};
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde::{Deserialize, Serialize};

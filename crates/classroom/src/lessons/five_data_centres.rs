@@ -15,11 +15,11 @@ use super::replication_helpers::{
     timeout_s,
 };
 use super::simulation_helpers::{Period, timed_fault};
-use schism::fault::kinds::Crash;
-use schism::history::OperationStatus;
-use schism::run::{CompletedRun, RunError, generate};
-use schism::scenario::{RunSpec, Scenario, SiteConfig};
+use schism_core::fault::kinds::Crash;
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::history::OperationStatus;
+use schism_core::run::{CompletedRun, RunError, generate};
+use schism_core::scenario::{RunSpec, Scenario, SiteConfig};
 use schism_kv::RAFT;
 use serde::{Deserialize, Serialize};
 

@@ -10,8 +10,8 @@ use super::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
 use super::text_template::TextValues;
-use schism::rng;
-use schism::run::RunError;
+use schism_core::rng;
+use schism_core::run::RunError;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -166,7 +166,7 @@ impl LessonText {
     /// A question is skipped if all of its choices are correct or all are wrong.
     ///
     /// # Errors
-    /// Returns an error if a simulation cannot be run; see [`schism::run::run`].
+    /// Returns an error if a simulation cannot be run; see [`schism_core::run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
             let is_answerable =

@@ -6,12 +6,12 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
 use super::text_template::TextValues;
-use schism::run::{CompletedRun, RunError};
-use schism::scenario::{ScenarioError, TomlDocument};
-use schism::trace::digest::Digest;
-use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use schism_core::metrics::request_spans::RequestTimeline;
+use schism_core::run::{CompletedRun, RunError};
+use schism_core::scenario::{ScenarioError, TomlDocument};
+use schism_core::trace::digest::Digest;
+use schism_core::trace::time::ScenarioTime;
 use schism_slides::truncate_run;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -143,7 +143,7 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     /// Runs one variant.
     ///
     /// # Errors
-    /// Returns an error if the simulation cannot be run; see [`schism::run::run`].
+    /// Returns an error if the simulation cannot be run; see [`schism_core::run::run`].
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError>;
 }
 

@@ -3,7 +3,7 @@
 use super::model_trait::ValidationError;
 use super::predictions::{CheckedClaim, Prediction};
 use super::text_template::TextValues;
-use schism::rng;
+use schism_core::rng;
 use serde::{Deserialize, Serialize};
 
 /// The domain separator for the hashes that shuffle choices.

@@ -16,8 +16,8 @@ use quinn_proto::congestion::{Controller, ControllerFactory};
 use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, ServerConfig, TransportConfig, VarInt,
 };
-use schism::host::Host;
-use schism::trace::HostId;
+use schism_core::host::Host;
+use schism_core::trace::HostId;
 use std::any::Any;
 use std::io;
 use std::sync::Arc;
@@ -171,9 +171,9 @@ mod tests {
     use super::*;
     use bytes::{Buf, Bytes};
     use hyper::{Request, Response};
-    use schism::fault::kinds::Messages;
-    use schism::trace::digest::Digest;
+    use schism_core::fault::kinds::Messages;
     use schism_core::fault::schedule::{Fault, MessageChaos};
+    use schism_core::trace::digest::Digest;
 
     async fn echo_server(host: Host) {
         let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();

@@ -4,12 +4,12 @@
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
 use super::replication_helpers::site;
-use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
-use schism::kv::{Key, Op};
-use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism::scenario::{FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, TimingConfig, find_built_in};
-use schism::trace::time::ScenarioTime;
+use schism_core::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::kv::{Key, Op};
+use schism_core::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
+use schism_core::scenario::{FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, TimingConfig, find_built_in};
+use schism_core::trace::time::ScenarioTime;
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
 /// The one-way latency within a site.

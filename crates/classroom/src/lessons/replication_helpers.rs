@@ -6,17 +6,17 @@ use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use super::text_template::format_number;
-use schism::fault::kinds::Partition;
-use schism::history::{Operation, OperationStatus};
-use schism::kv::Op;
-use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome};
-use schism::run::{System, execute};
-use schism::scenario::{RunSettings, RunSpec, Scenario, SiteConfig, find_built_in};
-use schism::trace::time::ScenarioTime;
-use schism::trace::{EventKind, HostId};
+use schism_core::fault::kinds::Partition;
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::history::{Operation, OperationStatus};
+use schism_core::kv::Op;
 use schism_core::metrics::operation_spans;
 use schism_core::metrics::request_spans::RequestTimeline;
+use schism_core::run::{CompletedRun, RunError, RunOptions, RunOutcome};
+use schism_core::run::{System, execute};
+use schism_core::scenario::{RunSettings, RunSpec, Scenario, SiteConfig, find_built_in};
+use schism_core::trace::time::ScenarioTime;
+use schism_core::trace::{EventKind, HostId};
 use std::collections::BTreeSet;
 
 /// Returns the built-in scenario with the given name.

@@ -5,17 +5,17 @@
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
-use schism::fault::kinds::{Isolate, Messages};
-use schism::host::Host;
-use schism::rng::{self, RngStream};
-use schism::run::RunError;
-use schism::trace::HostId;
-use schism::trace::digest;
-use schism::trace::time::{DurationExt, ScenarioTime};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::fault::active_faults::{SiteHosts, Topology};
+use schism_core::fault::kinds::{Isolate, Messages};
 use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
+use schism_core::host::{Host, SimStateAccess};
+use schism_core::rng::{self, RngStream};
+use schism_core::run::RunError;
 use schism_core::sim::{self, simulate};
+use schism_core::trace::HostId;
+use schism_core::trace::digest;
+use schism_core::trace::time::{DurationExt, ScenarioTime};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -215,16 +215,11 @@ pub(crate) fn random_delay(host: &Host, limit: Duration) -> Duration {
 pub(crate) fn packet_loss(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
     let from = vec![Target(from.into())];
     let to = vec![Target(to.into())];
-    Messages {
-        from,
-        to,
-        kinds: Vec::new(),
-        chaos: MessageChaos {
-            loss_ppm,
-            ..MessageChaos::NONE
-        },
-    }
-    .into()
+    let chaos = MessageChaos {
+        loss_ppm,
+        ..MessageChaos::NONE
+    };
+    Messages::between(from, to, chaos).into()
 }
 
 /// Schedules a fault with a start time and a duration, both in seconds.
@@ -235,11 +230,7 @@ pub(crate) fn timed_fault(at_s: f64, for_s: f64, kind: FaultKind) -> Fault {
 
 /// Returns a fault that isolates a host completely, which models a machine without power.
 pub(crate) fn blackhole(host: impl Into<String>) -> FaultKind {
-    Isolate {
-        target: Target(host.into()),
-        from_clients: true,
-    }
-    .into()
+    Isolate::new(Target(host.into())).with_client_partition(true).into()
 }
 
 /// Sleeps until the given simulated time.
@@ -340,7 +331,7 @@ impl<T: Default> SharedValue<T> {
     }
 
     pub(crate) fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
-        f(&mut schism::host::lock(&self.0))
+        f(&mut schism_core::host::lock(&self.0))
     }
 
     pub(crate) fn take(&self) -> T {

@@ -12,13 +12,13 @@ use super::replication_helpers::{
     majority, partition, percent_served, run_checked, site,
 };
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
-use schism::fault::kinds::Crash;
-use schism::history::{Operation, OperationStatus};
-use schism::kv::{Key, Response};
-use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism::scenario::{RunSpec, ScriptedOp, SiteConfig};
-use schism::trace::Role;
+use schism_core::fault::kinds::Crash;
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::history::{Operation, OperationStatus};
+use schism_core::kv::{Key, Response};
+use schism_core::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
+use schism_core::scenario::{RunSpec, ScriptedOp, SiteConfig};
+use schism_core::trace::Role;
 use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 

@@ -20,12 +20,12 @@ use super::tcp_log_tables::{ConnectionEnd, TcpLogs, connection_timeline};
 use crate::tcp::events::{TcpError, TcpEvent, TcpLogEntry};
 use crate::tcp::{KeepAlive, RTO, State, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
-use schism::fault::kinds::PowerLoss;
-use schism::host::Host;
-use schism::run::RunError;
-use schism::trace::time::{DurationExt, ScenarioTime};
+use schism_core::fault::kinds::PowerLoss;
 use schism_core::fault::schedule::{Fault, Target};
+use schism_core::host::Host;
 use schism_core::metrics::request_spans::SpanKind;
+use schism_core::run::RunError;
+use schism_core::trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -544,12 +544,7 @@ impl LessonModel for TcpStates {
 
     fn faults(&self) -> Vec<Fault> {
         let partition = |at_s, for_s| timed_fault(at_s, for_s, blackhole(PARTITIONED_HOST));
-        let power_loss = PowerLoss {
-            target: Target(POWER_LOSS_HOST.into()),
-            torn: false,
-            at_operation: None,
-            from_seek: false,
-        };
+        let power_loss = PowerLoss::new(Target(POWER_LOSS_HOST.into()));
         vec![
             partition(BRIEF_PARTITION_AT_S, BRIEF_PARTITION_LENGTH_S),
             timed_fault(POWER_LOSS_AT_S, self.power_off_s, power_loss.into()),

@@ -3,9 +3,9 @@
 use super::model_description::LessonVariant;
 use super::model_trait::{LessonModel, VariantResults, VariantSetup};
 use super::predictions::{CheckedClaim, check_predictions};
-use schism::run::RunError;
-use schism::trace::digest::{Digest, DigestHasher, compute};
+use schism_core::run::RunError;
 use schism_core::sim::SimulationError;
+use schism_core::trace::digest::{Digest, DigestHasher, compute};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -46,7 +46,7 @@ impl VariantComparison {
 /// Runs the variants in parallel and compares the measurements with the predictions.
 ///
 /// # Errors
-/// Returns the error of the first variant that cannot be run; see [`schism::run::run`].
+/// Returns the error of the first variant that cannot be run; see [`schism_core::run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.
@@ -142,7 +142,7 @@ pub(super) fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<Var
 /// Runs one variant with the given setup.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`schism::run::run`].
+/// Returns an error if the simulation cannot be run; see [`schism_core::run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.

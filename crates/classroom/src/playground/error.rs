@@ -4,9 +4,9 @@ use crate::lessons::case_study::case_names;
 use crate::lessons::lesson_registry::lesson_names;
 use crate::lessons::model_trait::ValidationError;
 use crate::report::student_submission::InvalidStudentId;
-use schism::rng::seed_range::SeedError;
-use schism::run::RunError;
-use schism::scenario::name_suggestions::allowed_names_help;
+use schism_core::rng::seed_range::SeedError;
+use schism_core::run::RunError;
+use schism_core::scenario::name_suggestions::allowed_names_help;
 use schism_slides::DeckError;
 
 /// An error that the page shows to the user.

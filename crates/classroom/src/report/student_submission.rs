@@ -2,8 +2,8 @@
 //! `schism lesson grade` reads them.
 
 use crate::lessons::LessonFile;
-use schism::trace::digest::{self, Digest};
 use schism_core::report::json_lines;
+use schism_core::trace::digest::{self, Digest};
 use serde::{Deserialize, Serialize};
 
 /// A student's answers to one lesson.

@@ -1,8 +1,8 @@
 //! The result of `schism check` for one file, for any model.
 
-use schism::check::linearizability::Witness;
-use schism::check::linearizability::explain::TimelineDetail;
 use schism_commands::report::{Report, TextBuilder};
+use schism_core::check::linearizability::Witness;
+use schism_core::check::linearizability::explain::TimelineDetail;
 use schism_viewer::terminal_style::{pluralize, wrap_with_prefix};
 use serde::{Serialize, Serializer};
 

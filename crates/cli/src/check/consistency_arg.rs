@@ -1,7 +1,7 @@
 //! The `--consistency` option.
 
 use clap::ValueEnum;
-use schism::check::models::ConsistencyModel;
+use schism_check::models::ConsistencyModel;
 use schism_commands::CliError;
 
 /// A consistency model that can be selected with `--consistency`.

@@ -1,12 +1,12 @@
 //! Checks a history against a model other than a register, and builds the report.
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys_shown};
-use schism::check::linearizability::explain::{TimelineDetail, format_time};
-use schism::check::models::{ConsistencyModel, NamedModel};
-use schism::check::{ModelVerdict, SearchBudget, ViolationEvidence};
-use schism::history::columnar::CompletionType;
-use schism::history::formats::{Edn, FormatError, RawHistory, RawOperation};
-use schism::trace::time::ScenarioTime;
+use schism_check::history::formats::{Edn, FormatError, RawHistory, RawOperation};
+use schism_check::models::{ConsistencyModel, NamedModel};
+use schism_core::check::linearizability::explain::{TimelineDetail, format_time};
+use schism_core::check::{ModelVerdict, SearchBudget, ViolationEvidence};
+use schism_core::history::columnar::CompletionType;
+use schism_core::trace::time::ScenarioTime;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};
 use std::time::Instant;

@@ -1,14 +1,14 @@
 //! Checks a register history and builds the report.
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
-use schism::check::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
-use schism::check::linearizability::verify::{self, VerifyError};
-use schism::check::linearizability::{
+use schism_check::history::formats::{InitialValue, InitialValueError};
+use schism_core::check::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
+use schism_core::check::linearizability::verify::{self, VerifyError};
+use schism_core::check::linearizability::{
     self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
 };
-use schism::history::ColumnarHistory;
-use schism::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
-use schism::history::formats::{InitialValue, InitialValueError};
+use schism_core::history::ColumnarHistory;
+use schism_core::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism_viewer::shell_quote;
 use schism_viewer::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;

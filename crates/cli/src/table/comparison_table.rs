@@ -4,10 +4,10 @@
 //! * `formatting`: formats a table for the terminal and as Markdown.
 
 use super::metrics::{Metric, RunMetrics, TableCell};
-use schism::run::{System, SystemError};
-use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
 use schism_core::fault::kinds::FaultKindId;
 use schism_core::fault::topology::TargetRole;
+use schism_core::run::{System, SystemError};
+use schism_core::scenario::{self, Scenario, ScenarioError, is_system_file};
 use serde::Deserialize;
 use std::path::Path;
 use toml::Spanned;

@@ -1,13 +1,13 @@
 //! Per-run metrics and their aggregation into table cells.
 
 use super::statistics::{MedianAndMax, median_and_max};
-use schism::check::CheckName;
-use schism::kv::{Op, RequestId, Response};
-use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
-use schism::scenario::{ExpectedSafety, Scenario};
-use schism::trace::time::{DurationExt, ScenarioTime};
-use schism::trace::{EventKind, HostId, Trace};
+use schism_core::check::CheckName;
 use schism_core::fault::schedule::Origin;
+use schism_core::kv::{Op, RequestId, Response};
+use schism_core::run::{CompletedRun, System, UnmetRequirement, Verdict};
+use schism_core::scenario::{ExpectedSafety, Scenario};
+use schism_core::trace::time::{DurationExt, ScenarioTime};
+use schism_core::trace::{EventKind, HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -434,7 +434,7 @@ impl TableCell {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::run::{RunOptions, run};
+    use schism_core::run::{RunOptions, run};
     use schism_kv::RAFT;
 
     fn metrics_of(fields: &str) -> (Scenario, RunMetrics) {

@@ -1,14 +1,16 @@
 //! A wrapper that plants a defect in the built-in Raft store.
 
 use crate::{Defect, GARBAGE, PERIOD};
-use schism::host::Host;
-use schism::host::block_device::BlockDevice;
-use schism::kv::{Command, Key, Op, RequestId, Response, Value};
-use schism::run::RunTarget;
-use schism::scenario::RunSettings;
-use schism::systems::client_protocol::ClientReply;
-use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest};
-use schism::trace::HostId;
+use schism_core::disk::block_device::BlockDevice;
+use schism_core::host::Host;
+use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_core::run::RunTarget;
+use schism_core::scenario::RunSettings;
+use schism_core::systems::client_protocol::ClientReply;
+use schism_core::systems::{
+    AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest,
+};
+use schism_core::trace::HostId;
 use schism_kv::RAFT;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

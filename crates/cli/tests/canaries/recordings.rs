@@ -4,8 +4,8 @@ use crate::{Defect, Model, service};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
-use schism::run::{RunOptions, RunTarget, System, execute_target};
-use schism::scenario::{Recording, RunSettings, RunSpec, Scenario};
+use schism_core::run::{RunOptions, RunTarget, System, execute_target};
+use schism_core::scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");

@@ -1,12 +1,12 @@
 //! A canary that runs in the test's process. n1 owns the data, and the other nodes redirect clients to it.
 
 use crate::{Defect, GARBAGE, PERIOD};
-use schism::harness::run_target_for_service;
-use schism::host::lock;
 use schism::prelude::*;
-use schism::run::RunTarget;
-use schism::scenario::RunSettings;
-use schism::trace::time::TrueTime;
+use schism_core::host::lock;
+use schism_core::run::RunTarget;
+use schism_core::scenario::RunSettings;
+use schism_core::trace::time::TrueTime;
+use schism_harness::run_target_for_service;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

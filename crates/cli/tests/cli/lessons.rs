@@ -5,8 +5,6 @@
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_omits};
 use crate::exit;
-use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
-use schism::trace::time::ScenarioTime;
 use schism_classroom::lessons::LessonVariant;
 use schism_classroom::lessons::choice_simulation::simulate_choice;
 use schism_classroom::lessons::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson};
@@ -16,6 +14,8 @@ use schism_classroom::lessons::question::{AnswerChoice, Question, find_choice_le
 use schism_classroom::lessons::{self, LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
 use schism_classroom::report::evidence_chart::EvidenceChart;
 use schism_core::metrics::request_spans::{RequestTimeline, SpanKind};
+use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
+use schism_core::trace::time::ScenarioTime;
 use std::ffi::OsStr;
 use std::process::Command;
 use std::time::Duration;
@@ -783,7 +783,7 @@ fn question_without_an_answer_under_modified_parameters_is_skipped() {
 #[test]
 fn scenario_is_rejected_as_a_lesson() {
     let dir = TestDir::new();
-    let (_, scenario_text) = schism::scenario::built_in_sources()[0];
+    let (_, scenario_text) = schism_core::scenario::built_in_sources()[0];
     dir.write("scenario.toml", scenario_text);
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson scenario.toml");
     assert_contains(&output.err, "scenario.toml is not a lesson file");

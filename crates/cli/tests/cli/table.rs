@@ -52,8 +52,8 @@ fn invalid_table_inputs_are_reported() {
 #[test]
 fn scenario_expectations_name_known_systems() {
     schism_engines::systems::register_systems();
-    for (name, text) in schism::scenario::built_in_sources() {
-        schism::scenario::RunInput::parse(name, text, Some(&schism::run::System::names())).unwrap();
+    for (name, text) in schism_core::scenario::built_in_sources() {
+        schism_core::scenario::RunInput::parse(name, text, Some(&schism_core::run::System::names())).unwrap();
     }
 }
 

@@ -7,7 +7,7 @@
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use crate::kv::{Command, Key, Op, RequestId, Response, Value};
 use crate::scenario::ScriptedOp;
 use crate::systems::client_protocol::ClientReply;

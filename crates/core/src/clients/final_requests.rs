@@ -8,6 +8,7 @@ use super::client::Client;
 use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
 use crate::history::Operation;
+use crate::host::SimStateAccess;
 use crate::kv::{Key, Op, Response, Value};
 use crate::progress::Activity;
 use crate::scenario::ScriptedOp;

@@ -6,7 +6,7 @@
 
 use super::shared_state::SharedClientState;
 use crate::fault::schedule::FaultSubject;
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
 use crate::trace::time::ScenarioTime;
 use crate::trace::{HostId, HostSet};

@@ -9,7 +9,7 @@
 
 use super::attempt_log::AttemptLog;
 use crate::history::{History, Operation};
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use crate::kv::Op;
 use crate::network::sim_network::ClientTraffic;
 use crate::systems::Cluster;

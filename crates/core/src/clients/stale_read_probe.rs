@@ -5,7 +5,7 @@
 //! reads as soon as its node becomes leader, and then backs off exponentially. Its reads are not part of the history.
 //! Instead, `crates/check-core/src/raft/read_index.rs` detects stale reads from the trace.
 
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use crate::kv::{Command, Key, Op, RequestId};
 use crate::systems::client_protocol::ClientRequest;
 use crate::trace::postcard_encoding::encode;

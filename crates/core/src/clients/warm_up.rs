@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::final_requests::UsedWrites;
+use crate::host::SimStateAccess;
 use crate::plan::describe_run;
 use crate::progress::Activity;
 use crate::trace::{Event, EventKind};

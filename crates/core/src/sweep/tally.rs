@@ -546,10 +546,9 @@ mod tests {
 
     /// Returns the verdict on `seeds`, each of which is given by the symptoms of its violations.
     fn verdict_with_known_symptoms(known_symptoms: &[&str], seeds: &[&[&str]]) -> Verdict {
-        let known_failures = known_symptoms.iter().map(|&symptom| KnownFailure {
-            symptom: symptom.into(),
-            because: "Reported.".into(),
-        });
+        let known_failures = known_symptoms
+            .iter()
+            .map(|&symptom| KnownFailure::new(symptom, "Reported."));
         let mut tally = SeedTally::new(TallyRule {
             known_failures: known_failures.collect(),
             ..generated(0)

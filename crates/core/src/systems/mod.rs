@@ -17,7 +17,7 @@ pub mod wire_codec;
 
 use crate::executor::process_table::NodePanic;
 use crate::history::Operation;
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
 use crate::scenario::RunSettings;
@@ -134,6 +134,7 @@ pub struct OperationText {
 
 /// An administrator's request to change the members of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct MembershipChange {
     /// The new members. All other nodes are removed.
     pub members: Members,
@@ -143,6 +144,7 @@ pub struct MembershipChange {
 
 /// The parameters of one attempt to change the members.
 #[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
 pub struct ReconfigureRequest<'a> {
     /// The host that sends the request.
     pub client: &'a Host,

@@ -92,6 +92,7 @@ fn with_registry<T>(read: impl FnOnce(&Registry) -> T) -> T {
     read(&REGISTRY.read().expect("the registry lock should not be poisoned"))
 }
 
+#[doc(hidden)]
 impl System {
     /// Creates a system from its descriptor.
     pub const fn new(descriptor: &'static SystemDescriptor) -> System {

@@ -21,6 +21,7 @@ pub trait SystemUnderTest {
 
     /// Returns the features that the run did not test because the system turned out to lack them, such as `cas`, each with
     /// the reason. The report of a pass lists them.
+    #[doc(hidden)]
     fn untested_features(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
@@ -32,6 +33,7 @@ pub trait SystemUnderTest {
     }
 
     /// Returns the nodes that are stateless, and the host names and the date that programs see.
+    #[doc(hidden)]
     fn hosts(&self) -> HostSettings {
         HostSettings::default()
     }
@@ -55,6 +57,7 @@ pub trait SystemUnderTest {
 
     /// Returns the requests of the warm-up and their responses as text, in order, if the client follows a description
     /// that may be wrong. A violation in the warm-up then shows them, and replaces the violations that may follow from it.
+    #[doc(hidden)]
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
         Vec::new()
     }

@@ -84,10 +84,7 @@ fn count_crashes(failing_operations: &[u64]) -> usize {
     let at_ms = 2000;
     let for_ms = Some(6000);
     let to_fault = |operation: &u64| {
-        let error = DiskErrors {
-            target: Target("n2".into()),
-            at_operation: Some(*operation),
-        };
+        let error = DiskErrors::new(Target("n2".into())).at_operation(*operation);
         Fault::new(at_ms, for_ms, error)
     };
 

@@ -343,7 +343,7 @@ fn any_fault() -> impl Strategy<Value = Fault> {
     let messages = messages.prop_map(|((senders, to), is_from_all, kinds, chaos)| {
         // An empty list selects all senders.
         let from = if is_from_all { Vec::new() } else { senders };
-        Messages { from, to, kinds, chaos }
+        Messages::between(from, to, chaos).with_kinds(kinds)
     });
 
     // The numbers are weights.

@@ -45,21 +45,9 @@ fn run_raft(scenario: &Scenario, seed: u64) -> CompletedRun {
 
 /// Returns five triggered faults. The first to start waits for an election, and the last in the list never starts.
 fn five_triggered_faults() -> Vec<Fault> {
-    let clock = Clock {
-        target: trigger_host(),
-        drift_ppm: 200_000,
-        offset_ms: 0,
-    };
-    let power_loss = PowerLoss {
-        target: trigger_host(),
-        torn: true,
-        at_operation: Some(3),
-        from_seek: false,
-    };
-    let isolation = Isolate {
-        target: trigger_host(),
-        from_clients: false,
-    };
+    let clock = Clock::new(trigger_host()).with_drift_ppm(200_000);
+    let power_loss = PowerLoss::new(trigger_host()).with_torn_writes(true).at_operation(3);
+    let isolation = Isolate::new(trigger_host());
     let crash = Crash { target: trigger_host() };
 
     let chaos = MessageChaos {
@@ -247,14 +235,8 @@ fn eventful_faults() -> Vec<Fault> {
         target: "n1".into(),
         extra_ms: 100,
     };
-    let isolated_follower = Isolate {
-        target: "n3".into(),
-        from_clients: true,
-    };
-    let isolated_leader = Isolate {
-        target: "@leader".into(),
-        from_clients: false,
-    };
+    let isolated_follower = Isolate::new("n3").with_client_partition(true);
+    let isolated_leader = Isolate::new("@leader");
 
     vec![
         timed_fault(1500..3500, slow_disk),

@@ -12,8 +12,8 @@ use super::student_submission::{Submission, find_single_submission, find_submiss
 use crate::course::trial_runner::FailedRun;
 use crate::course::{Course, CourseStep, LoadedStep, LoadedTrial, SeedSet, Trial};
 use clap::Args;
-use schism::run::System;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_core::run::System;
 use std::path::PathBuf;
 
 /// Arguments of `course grade`.

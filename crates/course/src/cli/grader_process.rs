@@ -13,13 +13,13 @@ use crate::course::trial_runner::{SeedSetResult, TrialRunner};
 use crate::course::varied_settings::VariedSettings;
 use crate::course::{CourseStep, LoadedTrial};
 use clap::Args;
-use schism::run::{RunError, System};
-use schism::scenario::Scenario;
 #[cfg(target_os = "linux")]
 use schism_commands::limit_memory;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, JobsArg, ensure_program_starts};
 use schism_core::environment::{Diagnosis, Feature};
+use schism_core::run::{RunError, System};
+use schism_core::scenario::Scenario;
 use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use schism_node_protocol::{NodeService, response_timeout};
 use serde::de::DeserializeOwned;

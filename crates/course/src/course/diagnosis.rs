@@ -2,10 +2,10 @@
 
 use super::evidence::{EvidenceSection, JournaledRun};
 use super::limits::Limits;
-use schism::check::{Certificate, CheckName, Violation};
-use schism::run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
-use schism::trace::{EventKind, Role};
+use schism_core::check::{Certificate, CheckName, Violation};
+use schism_core::run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
 use schism_core::trace::time::ScenarioTime;
+use schism_core::trace::{EventKind, Role};
 use schism_node_protocol::{EventJournal, abbreviate};
 use serde::{Deserialize, Serialize};
 

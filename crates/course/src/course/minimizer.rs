@@ -2,12 +2,12 @@
 
 use super::diagnosis::{Diagnosis, FailureReason};
 use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
-use schism::check::CheckName;
-use schism::run::{CompletedRun, RunError};
-use schism::scenario::RunSpec;
-use schism::scenario::shrink::Failure;
-use schism::shrink::{self, ShrinkLimits, ShrinkOracle, TRIAL_CAPTURE, TrialResult, to_trial};
+use schism_core::check::CheckName;
+use schism_core::run::{CompletedRun, RunError};
 use schism_core::runner::RunSummary;
+use schism_core::scenario::RunSpec;
+use schism_core::scenario::shrink::Failure;
+use schism_core::shrink::{self, ShrinkLimits, ShrinkOracle, TRIAL_CAPTURE, TrialResult, to_trial};
 use schism_core::trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -24,9 +24,9 @@ pub(crate) mod varied_settings;
 
 use diagnosis::{Diagnosis, FailureReason};
 use limits::Limits;
-use schism::check::CheckName;
-use schism::rng::seed_range::{SeedError, SeedRange};
-use schism::scenario::Scenario;
+use schism_core::check::CheckName;
+use schism_core::rng::seed_range::{SeedError, SeedRange};
+use schism_core::scenario::Scenario;
 use schism_node_protocol::NodeService;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -154,7 +154,7 @@ impl Course {
     /// # Errors
     /// Returns an error if the course is invalid. The message includes the line number where available.
     pub(crate) fn parse(text: &str) -> Result<Course, CourseError> {
-        let text = &schism::scenario::normalize_line_endings(text);
+        let text = &schism_core::scenario::normalize_line_endings(text);
         let course: Course = toml::from_str(text).map_err(|error| TomlError::new(text, &error))?;
         if course.version != FORMAT_VERSION {
             return Err(CourseError::UnsupportedVersion(course.version));

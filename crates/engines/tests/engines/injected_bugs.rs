@@ -206,10 +206,7 @@ fn single_disk_error_hits_snapshot_installation() {
     let crash = Crash {
         target: Target("n3".into()),
     };
-    let disk_errors = DiskErrors {
-        target: Target("@there".into()),
-        at_operation: Some(1),
-    };
+    let disk_errors = DiskErrors::new(Target("@there".into())).at_operation(1);
     scenario.faults = vec![
         Fault::new(3000, Some(4000), crash),
         Fault {

@@ -51,11 +51,9 @@ fn nodes_with_new_disks_hold_elections_once_they_have_rejoined() {
 fn voters_can_become_learners() {
     let mut scenario = retired_site();
     scenario.faults.truncate(1);
-    scenario.faults[0].kind = Membership {
-        voters: vec!["old.nodes".into()],
-        learners: vec!["n5".into()],
-    }
-    .into();
+    scenario.faults[0].kind = Membership::from_voters(vec!["old.nodes".into()])
+        .with_learners(vec!["n5".into()])
+        .into();
 
     let events = passing_run(scenario).trace.events;
     let members = events.iter().rev().find_map(|event| match event.kind {

@@ -133,12 +133,7 @@ fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
 
 #[test]
 fn cluster_wide_power_loss_loses_no_acknowledged_write() {
-    let power_loss = |target: &str| PowerLoss {
-        target: target.into(),
-        torn: true,
-        at_operation: None,
-        from_seek: false,
-    };
+    let power_loss = |target: &str| PowerLoss::new(target).with_torn_writes(true);
     let mut blackout = fault_free_scenario();
     blackout.faults = vec![
         Fault::new(4000, Some(700), power_loss("east.nodes")),
@@ -154,10 +149,7 @@ fn cluster_wide_power_loss_loses_no_acknowledged_write() {
 
 #[test]
 fn node_restarts_after_a_disk_failure() {
-    let disk_errors = DiskErrors {
-        target: "n1".into(),
-        at_operation: None,
-    };
+    let disk_errors = DiskErrors::new("n1");
     let mut broken = fault_free_scenario();
     let at_ms = 3000;
     let for_ms = Some(1500);
@@ -214,10 +206,7 @@ fn lease_is_unsafe_under_clock_drift() {
 
 #[test]
 fn unrenewed_lease_expires_before_the_next_starts() {
-    let isolate_primary = Isolate {
-        target: "n1".into(),
-        from_clients: false,
-    };
+    let isolate_primary = Isolate::new("n1");
     let mut isolation = fault_free_scenario();
     isolation.faults = vec![Fault::new(2500, Some(4000), isolate_primary)];
 

@@ -125,10 +125,7 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
 
 #[test]
 fn run_is_inconclusive_if_a_scheduled_fault_has_no_effect() {
-    let isolate = |target: &str| Isolate {
-        target: target.into(),
-        from_clients: false,
-    };
+    let isolate = |target: &str| Isolate::new(target);
     let mut scenario = registers_with_membership_faults();
 
     scenario.faults = vec![Fault::new(10_000, Some(2000), isolate("n1"))];

@@ -7,11 +7,12 @@ use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
 use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, ResponseError};
-use schism::host::lock;
-use schism::kv::Response;
-use schism::systems::client_protocol::ClientReply;
-use schism::systems::{AttemptResult, OperationAttempt};
-use schism::trace::{HostId, MessageKind};
+use schism_core::host::SimStateAccess;
+use schism_core::host::lock;
+use schism_core::kv::Response;
+use schism_core::systems::client_protocol::ClientReply;
+use schism_core::systems::{AttemptResult, OperationAttempt};
+use schism_core::trace::{HostId, MessageKind};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -245,7 +246,7 @@ impl AttemptOutcome {
                     acknowledged_by: response.responder,
                     term: response.term,
                 },
-                hash: schism::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
+                hash: schism_core::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
             },
             AttemptOutcome::Retry(leader) => {
                 let hint = leader.and_then(|name| cluster.router.node_by_name(&name));
@@ -261,7 +262,7 @@ impl AttemptOutcome {
 mod tests {
     use super::super::lin_kv_workload::LinKvWorkload;
     use super::*;
-    use schism::kv::{Key, Op};
+    use schism_core::kv::{Key, Op};
 
     #[test]
     fn error_codes_are_classified_as_in_maelstrom() {

@@ -1,8 +1,8 @@
 //! The events that lockstep nodes have handled, with their output and their state afterwards.
 
-use schism::host::{Host, lock};
-use schism::trace::HostId;
-use schism::trace::time::ScenarioTime;
+use schism_core::host::{Host, SimStateAccess, lock};
+use schism_core::trace::HostId;
+use schism_core::trace::time::ScenarioTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};

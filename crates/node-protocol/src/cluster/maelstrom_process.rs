@@ -2,10 +2,10 @@
 
 use super::error::EnvironmentError;
 use super::stderr_capture::{ProcessExit, describe_simulated_exit};
-use schism::host::Host;
-use schism::systems::ProcessFuture;
 use schism_core::fault::topology::{SiteSpec, Topology};
+use schism_core::host::Host;
 use schism_core::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
+use schism_core::systems::ProcessFuture;
 use schism_process::{Child, Command, PipeReader, PipeWriter};
 use std::cell::RefCell;
 use std::rc::Rc;

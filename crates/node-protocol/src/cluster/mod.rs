@@ -50,13 +50,13 @@ use message_router::MessageRouter;
 use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
-use schism::host::{Host, lock};
-use schism::kv::{Op, Response};
-use schism::systems::{
+use schism_core::host::{Host, SimStateAccess, lock};
+use schism_core::kv::{Op, Response};
+use schism_core::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
     ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism::trace::HostId;
+use schism_core::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

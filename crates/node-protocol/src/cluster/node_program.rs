@@ -1,8 +1,8 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
 use super::{lockstep_process, maelstrom_process};
-use schism::kv::{Key, Op};
-use schism::run::SystemError;
+use schism_core::kv::{Key, Op};
+use schism_core::run::SystemError;
 use serde::{Deserialize, Serialize};
 
 /// The service that the nodes implement, which determines the client requests and how the responses are checked. Names
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
+#[non_exhaustive]
 pub enum NodeService {
     /// A register per key with `read`, `write` and `cas`. Checked like the built-in key-value store.
     #[default]
@@ -43,6 +44,7 @@ pub enum NodeService {
     Leader,
 }
 
+#[doc(hidden)]
 impl NodeService {
     /// Returns the name used in files and on the command line.
     pub fn name(self) -> &'static str {

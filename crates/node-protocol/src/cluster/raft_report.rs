@@ -1,10 +1,10 @@
-//! Converts the Raft state that a program reports into trace events. `schism::check::raft::check_reported` relies on
+//! Converts the Raft state that a program reports into trace events. `schism_core::check::raft::check_reported` relies on
 //! their order: term and role come before the log, except in the first report of a process, which starts with the log
 //! that the process recovered.
 
 use super::abbreviation::abbreviate;
 use super::event_journal::RaftSummary;
-use schism::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+use schism_core::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -309,7 +309,7 @@ impl TryFrom<Value> for Entry {
         match term {
             Some(term @ 1..) => Ok(Entry {
                 term,
-                hash: schism::rng::hash_bytes(0, text.as_bytes()),
+                hash: schism_core::rng::hash_bytes(0, text.as_bytes()),
             }),
             Some(0) => Err(ReportError::PlaceholderEntry),
             None => Err(ReportError::EntryWithoutTerm { entry: text }),

@@ -3,8 +3,8 @@
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism::check::models::{self, SetOp, SetResponse};
-use schism::kv::Response;
+use schism_check::models::{self, SetOp, SetResponse};
+use schism_core::kv::Response;
 use serde_json::{Value, json};
 
 /// A grow-only set workload, parameterized by its message field names.

@@ -8,10 +8,10 @@ mod raft_reports;
 mod test_attribute;
 mod untested_requests;
 
-use schism::check::CheckName;
-use schism::run::System;
-use schism::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
-use schism::scenario::Scenario;
+use schism_core::check::CheckName;
+use schism_core::run::System;
+use schism_core::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
+use schism_core::scenario::Scenario;
 use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
 use std::path::Path;

@@ -1,8 +1,7 @@
 //! Tests of external programs under `#[schism::test]`. Tests that are expected to fail are marked `#[ignore]`, and
 //! other tests run them as subprocesses.
 
-use schism::run::System;
-use schism_node_protocol::{NodeService, program, program_with_service};
+use schism::node_program::{NodeService, System, program, program_with_service};
 use std::process::Command;
 
 #[schism::test(scenario = "tests/nodes/two-sites.toml", seeds = 2)]

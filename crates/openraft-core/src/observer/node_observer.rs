@@ -12,7 +12,7 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
 use openraft::{Raft, ServerState};
-use schism_core::host::Host;
+use schism_core::host::{Host, SimStateAccess};
 use schism_core::kv::RequestId;
 use schism_core::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use std::sync::Arc;
@@ -73,6 +73,7 @@ impl<C: SupportedTypeConfig> Observer<C> {
     }
 
     /// Converts a log ID to a position in the trace.
+    #[doc(hidden)]
     pub fn position(&self, log_id: &LogIdOf<C>) -> LogPosition {
         self.ids.position(log_id)
     }

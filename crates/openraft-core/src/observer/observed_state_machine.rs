@@ -62,6 +62,7 @@ impl<C: SupportedTypeConfig, M, S> ObservedStateMachine<C, M, S> {
     }
 
     /// Calls `read` with the wrapped state machine. Like any storage call, it does not wait long for a suspended builder.
+    #[doc(hidden)]
     pub async fn inspect<T>(&self, read: impl AsyncFnOnce(&M) -> T) -> T {
         let _running = self.delays.start_call();
         read(&self.inner).await

@@ -12,9 +12,9 @@ use openraft::raft::{
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::VoteOf;
 use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, ReadPolicy, SnapshotPolicy};
+use schism::host::HostId;
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
-use schism::trace::HostId;
 use schism_openraft::{ObservedStateMachine, Observer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

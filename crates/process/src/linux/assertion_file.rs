@@ -6,7 +6,7 @@ use super::sandbox::Sandbox;
 use crate::ProcessError;
 use crate::command::ASSERTIONS_FILE;
 use crate::error::cannot;
-use schism_sim::host::Host;
+use schism_sim::host::{Host, SimStateAccess};
 use std::cell::RefCell;
 use std::fs;
 use std::os::unix::fs::MetadataExt;

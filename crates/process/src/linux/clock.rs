@@ -7,7 +7,7 @@
 //! and the span since the Unix epoch for the wall clock.
 
 use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedClock, SharedPage, WALL_CLOCKS};
-use schism_sim::host::Host;
+use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::rng;
 use schism_trace::time::{DurationExt, LocalTime};
 use std::cell::Cell;

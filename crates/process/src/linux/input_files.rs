@@ -7,6 +7,7 @@ use super::machine::Machine;
 use super::process::Process;
 use crate::exit_description::file_name;
 use crate::fixed_paths::{PROJECT_TREE, real_path};
+use schism_sim::host::SimStateAccess;
 use std::path::{Path, PathBuf};
 
 /// The programs that only run others, without their version numbers.

@@ -22,8 +22,8 @@ use nix::libc::{CLOCK_REALTIME, SIGCONT, SIGKILL, SIGSTOP, STDERR_FILENO, STDIN_
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rand::Rng;
-use schism_sim::host::Host;
 use schism_sim::host::inspection::{HostPrograms, ProcessInfo};
+use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::ip_address::hosts_file;
 use schism_trace::rng;
 use std::cell::{Cell, RefCell};

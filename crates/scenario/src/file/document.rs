@@ -45,6 +45,7 @@ pub struct ScenarioError {
 /// The maximum length of a source line quoted in an error. For longer lines, only the position is shown.
 const MAX_QUOTED_LINE_BYTES: usize = 1_000;
 
+#[doc(hidden)]
 impl ScenarioError {
     fn with_span(file: &str, text: &str, span: Range<usize>, problem: String, help: Option<String>) -> ScenarioError {
         let start = span.start.min(text.len());

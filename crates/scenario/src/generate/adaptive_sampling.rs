@@ -122,7 +122,7 @@ pub(super) enum IsolationScope {
 pub(super) fn outage(kind: FaultKindId, target: Target, scope: IsolationScope) -> FaultKind {
     let from_clients = scope == IsolationScope::PeersAndClients;
     match kind {
-        FaultKindId::Isolate => Isolate { target, from_clients }.into(),
+        FaultKindId::Isolate => Isolate::new(target).with_client_partition(from_clients).into(),
         FaultKindId::Pause => Pause { target }.into(),
         _ => Crash { target }.into(),
     }
@@ -513,11 +513,7 @@ impl AdaptiveSampler<'_> {
             return;
         }
 
-        let damage = CorruptFile {
-            target: "@leader".into(),
-            file: String::new(),
-            truncate: self.sampler.one_in(2),
-        };
+        let damage = CorruptFile::new("@leader").with_truncation(self.sampler.one_in(2));
         let window_ms = until_ms - self.outage_end_ms;
         let at_ms = self.outage_end_ms + self.sampler.uniform_between(window_ms / 4, window_ms / 2);
         let for_ms = self.sampler.log_uniform_in([1, self.failover_ms]);
@@ -601,11 +597,9 @@ impl AdaptiveSampler<'_> {
             for period in boundaries_ms.windows(2) {
                 let start_ms = period[0];
                 let for_ms = period[1] - start_ms;
-                let clock = Clock {
-                    target: target.clone(),
-                    offset_ms: self.sample_clock_error(self.profile.assumptions.max_offset_ms),
-                    drift_ppm: self.sample_clock_error(self.profile.assumptions.max_drift_ppm),
-                };
+                let clock = Clock::new(target.clone())
+                    .with_offset_ms(self.sample_clock_error(self.profile.assumptions.max_offset_ms))
+                    .with_drift_ppm(self.sample_clock_error(self.profile.assumptions.max_drift_ppm));
                 self.scenario.faults.push(background_fault(start_ms, for_ms, clock));
             }
         }

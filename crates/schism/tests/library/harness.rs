@@ -10,15 +10,15 @@ mod scripted_api;
 mod third_party_services;
 mod unsupported_code;
 
-use schism::harness::{
+use schism::host::Host;
+use schism::net::Stream;
+use schism_core::kv::{Command, Op, Response};
+use schism_core::run::{CompletedRun, RunOptions, execute_target};
+use schism_core::scenario::Scenario;
+use schism_core::trace::EventKind;
+use schism_harness::{
     CallRequest, CallResult, KeyValue, Service, SystemUnderTest, TestLocation, TestSettings, run_target_for_service,
 };
-use schism::host::Host;
-use schism::host::stream::Stream;
-use schism::kv::{Command, Op, Response};
-use schism::run::{CompletedRun, RunOptions, execute_target};
-use schism::scenario::Scenario;
-use schism::trace::EventKind;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::{Command as Process, Output};

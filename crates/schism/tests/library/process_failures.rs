@@ -1,13 +1,13 @@
 //! Processes that end because of a power loss, a disk error or a failed start, and the verdicts on them.
 
 use crate::harness::run_service;
-use schism::check::CheckName;
-use schism::host::block_device::BlockDevice;
-use schism::kv::Command;
+use schism::host::BlockDevice;
 use schism::prelude::*;
-use schism::run::CompletedRun;
-use schism::scenario::Scenario;
-use schism::trace::EventKind;
+use schism_core::check::CheckName;
+use schism_core::kv::Command;
+use schism_core::run::CompletedRun;
+use schism_core::scenario::Scenario;
+use schism_core::trace::EventKind;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -27,9 +27,9 @@ mod simulated {
 
     use schism::host::Host;
     use schism::net;
-    use schism::run::RunPlan;
-    use schism::scenario::Scenario;
     use schism_core::executor::host_task::ProcessFuture;
+    use schism_core::run::RunPlan;
+    use schism_core::scenario::Scenario;
     use schism_core::sim::simulate;
     use std::cell::Cell;
     use std::rc::Rc;

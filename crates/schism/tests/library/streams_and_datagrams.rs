@@ -1,13 +1,13 @@
 //! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
 
 use schism::host::Host;
-use schism::scenario::Scenario;
 use schism::time::TrueTime;
-use schism::trace::{EventKind, HostId, MessageKind};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::event_recorder::EventRecorder;
 use schism_core::run::RunPlan;
+use schism_core::scenario::Scenario;
 use schism_core::sim::{SimWorkload, SimulationSpec, simulate};
+use schism_core::trace::{EventKind, HostId, MessageKind};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};

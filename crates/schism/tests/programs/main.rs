@@ -5,8 +5,8 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
-use schism::host::lock;
 use schism::prelude::*;
+use schism_core::host::lock;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -17,6 +17,7 @@ pub struct Members {
 
 impl Members {
     /// Creates a membership without learners.
+    #[doc(hidden)]
     pub fn from_voters(voters: HostSet) -> Members {
         Members {
             voters,

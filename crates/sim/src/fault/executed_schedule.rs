@@ -56,6 +56,7 @@ pub fn start_order(schedule: &FaultSchedule) -> Vec<usize> {
     order
 }
 
+#[doc(hidden)]
 impl FaultKind {
     /// Returns a copy of this fault with `role` replaced by `node`.
     ///

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 #[serde(transparent)]
 pub struct Target(pub String);
 
+#[doc(hidden)]
 impl Target {
     /// Returns the role that this target names, if any.
     pub fn role(&self) -> Option<TargetRole> {
@@ -28,6 +29,12 @@ impl Target {
 impl From<&str> for Target {
     fn from(name: &str) -> Target {
         Target(name.to_owned())
+    }
+}
+
+impl From<String> for Target {
+    fn from(name: String) -> Target {
+        Target(name)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The methods of [`Host`] for its clock and timers.
 
-use super::Host;
+use super::{Host, SimStateAccess};
 use schism_trace::time::{LocalTime, TrueTime, WallTime};
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ impl Host {
     }
 
     /// Returns a future that completes at the next step of the wall clock of any host.
+    #[doc(hidden)]
     pub fn clock_step(&self) -> impl Future<Output = ()> + '_ {
         self.sim_state().clocks().next_step()
     }

@@ -18,7 +18,11 @@ impl Host {
     pub fn data_dir(&self) -> &Path {
         self.inner.disk.data_dir.path()
     }
+}
 
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl Host {
     /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
     pub fn serve_data_dir(&self, device: File) {
         self.inner.disk.data_dir.serve(device);

@@ -1,6 +1,6 @@
 //! The methods of [`Host`] for its disk.
 
-use super::Host;
+use super::{Host, SimStateAccess};
 use crate::context::AbortCause;
 use crate::disk::block_device::MemoryDevice;
 use crate::disk::sim_disk::DiskFile;
@@ -14,6 +14,16 @@ impl Host {
         self.inner.disk.open()
     }
 
+    /// Returns how long a writer should wait before it syncs. This is true time, for `tokio::time::sleep`: a disk does
+    /// not depend on the clock of its host.
+    pub fn disk_latency(&self) -> Duration {
+        self.inner.disk.sync_latency()
+    }
+}
+
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl Host {
     /// Simulates one disk operation that makes `writes` writes durable, subject to the active disk faults.
     ///
     /// # Errors
@@ -47,12 +57,6 @@ impl Host {
 
         self.record(EventKind::Sync { writes });
         Ok(())
-    }
-
-    /// Returns how long a writer should wait before it syncs. This is true time, for `tokio::time::sleep`: a disk does
-    /// not depend on the clock of its host.
-    pub fn disk_latency(&self) -> Duration {
-        self.inner.disk.sync_latency()
     }
 
     /// Returns a copy of the content that would survive a power loss without torn writes.

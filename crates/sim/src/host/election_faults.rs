@@ -1,14 +1,15 @@
 //! Delivers `election_timeout` and `leadership_transfer` faults to the nodes that support them.
 
-use super::Host;
 use super::operator_commands::TRANSFER_LEADERSHIP;
 use super::sim_state::SimState;
+use super::{Host, SimStateAccess};
 use crate::fault::effect::ElectionFault;
 use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
 use schism_trace::HostId;
 use tokio::sync::mpsc;
 
+#[doc(hidden)]
 impl Host {
     /// Returns a channel that receives this node's election faults. Without this call, they are reported as ineffective.
     pub fn election_faults(&self) -> mpsc::UnboundedReceiver<ElectionFault> {

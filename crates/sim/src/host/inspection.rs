@@ -39,6 +39,7 @@ pub trait HostPrograms {
 
 type ProgramsSlot = RefCell<Option<Weak<dyn HostPrograms>>>;
 
+#[doc(hidden)]
 impl Host {
     /// Sets the result of [`Host::programs`].
     pub fn set_programs(&self, programs: Weak<dyn HostPrograms>) {

@@ -5,6 +5,7 @@
 //! the sites that no run reached.
 
 use super::try_current_host;
+use crate::host::SimStateAccess;
 #[doc(hidden)]
 pub use inventory;
 use serde::{Deserialize, Serialize};

@@ -97,6 +97,20 @@ fn try_current_host() -> Option<Host> {
     })
 }
 
+/// Access to the whole simulation from a host. The crate `schism` does not export this trait, so a user's service cannot
+/// depend on the simulator's state.
+pub trait SimStateAccess {
+    /// Returns the state shared by all hosts of the run.
+    fn sim_state(&self) -> &Arc<SimState>;
+}
+
+impl SimStateAccess for Host {
+    #[inline]
+    fn sim_state(&self) -> &Arc<SimState> {
+        &self.inner.sim_state
+    }
+}
+
 impl std::fmt::Debug for Host {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Host({})", self.id())
@@ -104,24 +118,6 @@ impl std::fmt::Debug for Host {
 }
 
 impl Host {
-    /// Creates the handle for host `id` in the run whose shared state is `sim_state`.
-    pub fn new(id: HostId, sim_state: Arc<SimState>) -> Host {
-        let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
-        let transport = Mutex::new(sim_state.create_transport(id));
-        let disk = Arc::new(sim_state.create_disk(id));
-
-        Host {
-            inner: Arc::new(HostInner {
-                id,
-                observer_state: Mutex::default(),
-                sim_state,
-                transport,
-                rng,
-                disk,
-            }),
-        }
-    }
-
     /// Returns the ID of this host.
     #[inline]
     pub fn id(&self) -> HostId {
@@ -142,6 +138,98 @@ impl Host {
                 .map(|node| topology.host_name(node).to_owned())
                 .collect()
         })
+    }
+
+    /// Returns the true simulated time.
+    #[inline]
+    pub fn now(&self) -> TrueTime {
+        self.inner.sim_state.recorder().now()
+    }
+
+    /// Returns the next number from this host's seeded random stream.
+    pub fn random(&self) -> u64 {
+        self.with_rng(rand::Rng::next_u64)
+    }
+
+    /// Returns a uniformly random number below `bound`, or 0 if `bound` is 0.
+    pub fn random_below(&self, bound: u64) -> u64 {
+        rng::scale_below(self.random(), bound)
+    }
+
+    /// Fills `bytes` from this host's random stream, for example to seed a generator or create an identifier.
+    pub fn random_bytes(&self, bytes: &mut [u8]) {
+        self.with_rng(|rng| rand::Rng::fill_bytes(rng, bytes));
+    }
+
+    /// Spawns a task in this host's process. The task does not run while the process is paused, and is dropped when the
+    /// process crashes.
+    pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
+    where
+        F: Future + 'static,
+        F::Output: 'static,
+    {
+        host_task::spawn(self.inner.clone(), future)
+    }
+
+    /// Ends this node's process at once, as `std::process::exit` would end a real one, without failing the test. The
+    /// node restarts after one second, as if by a supervisor.
+    ///
+    /// Use this method for errors that a process cannot recover from:
+    /// `file.sync_all().unwrap_or_else(|error| host.exit(error))`. If the node still exits at every start after all
+    /// faults have ended, the test fails with `reason`.
+    ///
+    /// # Panics
+    /// Panics if this host is not a node.
+    pub fn exit(&self, reason: impl Display) -> ! {
+        self.end_process(reason.to_string(), true)
+    }
+
+    /// Returns whether this host's process has ended, although some of its code is still running.
+    ///
+    /// The disk operation during which the power fails returns an error, and destructors run after a crash. Such code
+    /// has no effect through the host. Check this method before it changes state that the test shares between nodes.
+    #[inline]
+    pub fn is_halted(&self) -> bool {
+        self.inner.sim_state.processes().is_halted(self.inner.id)
+    }
+
+    /// Records that this node changed its role.
+    ///
+    /// A service test fails if two nodes report that they lead the same `scope` in the same `term`. Pass 0 if the
+    /// service has no terms.
+    pub fn record_role(&self, role: Role, scope: KeyScope, term: u64) {
+        self.record(EventKind::Role { role, scope, term });
+    }
+
+    /// Records that a command took effect in this node's store. Intended for systems that have no log.
+    pub fn record_apply(&self, request_id: RequestId, key: Key) {
+        self.record(EventKind::Apply {
+            request_id,
+            key,
+            entry: None,
+        });
+    }
+}
+
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl Host {
+    /// Creates the handle for host `id` in the run whose shared state is `sim_state`.
+    pub fn new(id: HostId, sim_state: Arc<SimState>) -> Host {
+        let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
+        let transport = Mutex::new(sim_state.create_transport(id));
+        let disk = Arc::new(sim_state.create_disk(id));
+
+        Host {
+            inner: Arc::new(HostInner {
+                id,
+                observer_state: Mutex::default(),
+                sim_state,
+                transport,
+                rng,
+                disk,
+            }),
+        }
     }
 
     /// Returns this host's observer state, creating it on first use.
@@ -168,12 +256,6 @@ impl Host {
         self.inner.sim_state.network()
     }
 
-    /// Returns the state shared by all hosts of the run.
-    #[inline]
-    pub fn sim_state(&self) -> &Arc<SimState> {
-        &self.inner.sim_state
-    }
-
     /// Returns the RPC transport of the current process. [`Host::boot`] creates a new one for each process.
     pub fn transport(&self) -> Arc<RpcTransport> {
         lock(&self.inner.transport).clone()
@@ -196,30 +278,9 @@ impl Host {
         self.spawn(receive_loop(self.network().clone(), id, self.transport()));
     }
 
-    /// Returns the true simulated time.
-    #[inline]
-    pub fn now(&self) -> TrueTime {
-        self.inner.sim_state.recorder().now()
-    }
-
     /// Returns the time of the scenario and of reports. It is 0 until the cluster has warmed up.
     pub fn scenario_time(&self) -> ScenarioTime {
         self.sim_state().recorder().scenario_time()
-    }
-
-    /// Returns the next number from this host's seeded random stream.
-    pub fn random(&self) -> u64 {
-        self.with_rng(rand::Rng::next_u64)
-    }
-
-    /// Returns a uniformly random number below `bound`, or 0 if `bound` is 0.
-    pub fn random_below(&self, bound: u64) -> u64 {
-        rng::scale_below(self.random(), bound)
-    }
-
-    /// Fills `bytes` from this host's random stream, for example to seed a generator or create an identifier.
-    pub fn random_bytes(&self, bytes: &mut [u8]) {
-        self.with_rng(|rng| rand::Rng::fill_bytes(rng, bytes));
     }
 
     /// Calls `f` with this host's random stream, which implements the traits of [`rand`].
@@ -229,34 +290,11 @@ impl Host {
         f(&mut lock(&self.inner.rng))
     }
 
-    /// Spawns a task in this host's process. The task does not run while the process is paused, and is dropped when the
-    /// process crashes.
-    pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
-    where
-        F: Future + 'static,
-        F::Output: 'static,
-    {
-        host_task::spawn(self.inner.clone(), future)
-    }
-
     /// Calls `f` with this host as the [`current_host`].
     pub(crate) fn enter<T>(&self, f: impl FnOnce() -> T) -> T {
         let mut owner: Option<Arc<dyn TaskOwner>> = Some(self.inner.clone());
         let _inside = CurrentOwnerGuard::enter(&mut owner);
         f()
-    }
-
-    /// Ends this node's process at once, as `std::process::exit` would end a real one, without failing the test. The
-    /// node restarts after [`RESTART_DELAY`](host_task::RESTART_DELAY), as if by a supervisor.
-    ///
-    /// Use this method for errors that a process cannot recover from:
-    /// `file.sync_all().unwrap_or_else(|error| host.exit(error))`. If the node still exits at every start after all
-    /// faults have ended, the test fails with `reason`.
-    ///
-    /// # Panics
-    /// Panics if this host is not a node.
-    pub fn exit(&self, reason: impl Display) -> ! {
-        self.end_process(reason.to_string(), true)
     }
 
     /// Like [`Host::exit`], but an exit that is not intended fails the run unless a fault explains it.
@@ -302,15 +340,6 @@ impl Host {
         self.sim_state().processes().record_exit(exit);
     }
 
-    /// Returns whether this host's process has ended, although some of its code is still running.
-    ///
-    /// The disk operation during which the power fails returns an error, and destructors run after a crash. Such code
-    /// has no effect through the host. Check this method before it changes state that the test shares between nodes.
-    #[inline]
-    pub fn is_halted(&self) -> bool {
-        self.inner.sim_state.processes().is_halted(self.inner.id)
-    }
-
     /// Records an event on this host at the current time, unless its process has ended.
     pub fn record(&self, kind: EventKind) {
         if !self.is_halted() {
@@ -324,23 +353,6 @@ impl Host {
         if self.sim_state().describes_messages() {
             self.sim_state().recorder().describe_message(payload, to_json);
         }
-    }
-
-    /// Records that this node changed its role.
-    ///
-    /// A service test fails if two nodes report that they lead the same `scope` in the same `term`. Pass 0 if the
-    /// service has no terms.
-    pub fn record_role(&self, role: Role, scope: KeyScope, term: u64) {
-        self.record(EventKind::Role { role, scope, term });
-    }
-
-    /// Records that a command took effect in this node's store. Intended for systems that have no log.
-    pub fn record_apply(&self, request_id: RequestId, key: Key) {
-        self.record(EventKind::Apply {
-            request_id,
-            key,
-            entry: None,
-        });
     }
 
     /// Records that this node, acting as leader, acknowledged a command.

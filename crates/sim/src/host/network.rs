@@ -1,6 +1,6 @@
 //! The methods of [`Host`] for RPCs, streams and datagrams.
 
-use super::Host;
+use super::{Host, SimStateAccess};
 use crate::network::datagram_socket::DatagramSocket;
 use crate::network::rpc_transport::RpcHandler;
 use crate::network::stream::{Stream, TcpOptions};
@@ -13,6 +13,7 @@ impl Host {
     ///
     /// # Errors
     /// Returns `AddrInUse` if the process is already serving.
+    #[doc(hidden)]
     pub async fn serve(&self, handler: RpcHandler) -> io::Result<()> {
         self.transport().serve(handler).await
     }
@@ -55,6 +56,7 @@ impl Host {
     ///
     /// # Errors
     /// Returns `AddrInUse` if the port is already bound or no port is free.
+    #[doc(hidden)]
     pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
         self.network()
             .bind_datagram_socket(self.id(), Ipv4Addr::UNSPECIFIED.into(), port)

@@ -1,8 +1,8 @@
 //! The commands that an operator runs on nodes, and their results.
 
-use super::Host;
 use super::command_table::{CommandRequest, CommandServer};
 use super::sim_state::SimState;
+use super::{Host, SimStateAccess};
 use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
 use schism_trace::{EventKind, HostId};

@@ -1,7 +1,7 @@
 //! What a process learns of the faults that stop and resume it.
 
-use super::Host;
 use super::sim_state::SimState;
+use super::{Host, SimStateAccess};
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::kinds::FaultKindId;
 use crate::fault::schedule::FaultSubject;
@@ -50,6 +50,7 @@ impl Host {
 
     /// Declares that this node has a process called `name`, which `crash_process` and `pause_process` faults can target.
     /// Returns the state that they require of it. The caller must carry them out.
+    #[doc(hidden)]
     pub fn watch_named_process(&self, name: &str) -> watch::Receiver<ProcessState> {
         let state = lock(&self.sim_state().named_processes)
             .entry((self.id(), name.to_owned()))
@@ -60,6 +61,7 @@ impl Host {
     }
 
     /// Returns a future that completes when this process next resumes from a pause.
+    #[doc(hidden)]
     pub fn resumption(&self) -> impl Future<Output = ()> + '_ {
         self.sim_state()
             .processes()

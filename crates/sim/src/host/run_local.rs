@@ -19,6 +19,7 @@ impl Drop for RunLocals {
     }
 }
 
+#[doc(hidden)]
 impl Host {
     /// Returns this host's value of type `T`, creating it on first use. The value survives crashes and disk wipes, and
     /// is dropped when the simulation ends.

@@ -42,6 +42,7 @@ const RESET_STREAM_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The remote host of a connection, available in the extensions of every request.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PeerInfo {
     /// The host's name, as in scenario files.
     pub name: String,

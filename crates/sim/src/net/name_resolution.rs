@@ -1,6 +1,6 @@
 //! Host name resolution.
 
-use crate::host::{Host, current_host};
+use crate::host::{Host, SimStateAccess, current_host};
 use crate::network::ip_address::{host_address, host_at_address};
 use schism_trace::HostId;
 use std::io;

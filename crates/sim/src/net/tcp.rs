@@ -187,6 +187,7 @@ impl TcpStream {
     }
 
     /// Calls `f` with the underlying stream, for example to [set socket options](Stream::configure).
+    #[doc(hidden)]
     pub fn with_stream<T>(&self, f: impl FnOnce(&Stream) -> T) -> T {
         f(&lock(&self.ends.stream))
     }

@@ -69,6 +69,15 @@ impl std::fmt::Debug for Stream {
 }
 
 impl Stream {
+    /// Returns the name of the remote host.
+    pub fn peer_name(&self) -> &str {
+        self.network.context.host_name(self.peer)
+    }
+}
+
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl Stream {
     pub(crate) fn new(network: &Arc<Network>, connection: SharedConnection, side: Side) -> Stream {
         let local = lock(&connection).end(side).host;
         let peer = lock(&connection).end(side.other()).host;
@@ -101,11 +110,6 @@ impl Stream {
     /// Returns the connection ID, which is the same at both ends.
     pub fn connection_id(&self) -> ConnectionId {
         lock(&self.connection).id
-    }
-
-    /// Returns the name of the remote host.
-    pub fn peer_name(&self) -> &str {
-        self.network.context.host_name(self.peer)
     }
 
     /// Returns whether the connection was made to a loopback address.

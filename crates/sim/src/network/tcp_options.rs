@@ -4,6 +4,7 @@ use std::time::Duration;
 
 /// The options of a socket. The defaults are those of Linux; see socket(7) and tcp(7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TcpOptions {
     /// Whether a small write is sent even if an earlier one is unacknowledged (`TCP_NODELAY`).
     pub is_nodelay: bool,

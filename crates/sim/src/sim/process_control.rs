@@ -1,7 +1,7 @@
 //! Starting and stopping the processes of hosts, for all executors.
 
 use super::workload::SimWorkload;
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use schism_trace::{EventKind, HostId};
 use std::time::Duration;
 use tokio::task::LocalSet;

@@ -15,7 +15,7 @@ use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::clock::interpose;
-use crate::host::Host;
+use crate::host::{Host, SimStateAccess};
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, TrueTime};
 use std::cell::Cell;

@@ -7,8 +7,8 @@ use super::{
     leader_or_follower, parse_written_value,
 };
 use futures_util::FutureExt;
-use schism::kv::{Op, Response, Value};
-use schism::trace::HostId;
+use schism_core::kv::{Op, Response, Value};
+use schism_core::trace::HostId;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;

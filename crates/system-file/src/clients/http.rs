@@ -10,10 +10,10 @@ use super::{
 use crate::http_spec::{HttpSpec, RequestTemplate, ResponseMeaning, with_operation};
 use hyper::header::LOCATION;
 use hyper::{Request, Uri};
-use schism::harness::{ClusterLayout, PlaceholderDefinitions};
-use schism::kv::{Key, Op, Response, Value};
-use schism::scenario::HostSettings;
-use schism::trace::HostId;
+use schism_core::kv::{Key, Op, Response, Value};
+use schism_core::scenario::HostSettings;
+use schism_core::trace::HostId;
+use schism_harness::{ClusterLayout, PlaceholderDefinitions};
 use schism_process::{DATA_DIR, Placeholders};
 use serde_json::Value as Json;
 use std::cell::{OnceCell, RefCell};

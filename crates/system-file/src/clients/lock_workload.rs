@@ -6,14 +6,14 @@
 //! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
 use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
-use schism::check::linearizability::verify::CertificateError;
-use schism::check::{CheckName, SearchBudget};
-use schism::history::History;
-use schism::host::Host;
-use schism::kv::Response;
-use schism::run::{ModelCheckResult, ModelChecker};
-use schism::trace::{EventKind, HostId};
+use schism_core::check::linearizability::verify::CertificateError;
+use schism_core::check::{CheckName, SearchBudget};
+use schism_core::history::History;
 use schism_core::host::sim_state::SimState;
+use schism_core::host::{Host, SimStateAccess};
+use schism_core::kv::Response;
+use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::trace::{EventKind, HostId};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;

@@ -17,14 +17,14 @@ use crate::spec::{AdapterConfig, ClientProtocol, SystemSpec};
 use adapter::AdapterPipes;
 use lock_workload::{LockChecker, LockWorkload};
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
-use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Program};
-use schism::host::Host;
-use schism::kv::{Key, Op, RequestId, Response, Value};
-use schism::scenario::HostSettings;
-use schism::systems::OperationText;
-use schism::trace::time::ScenarioTime;
-use schism::trace::{HostId, KeyScope, Role};
+use schism_core::host::{Host, SimStateAccess};
+use schism_core::kv::{Key, Op, RequestId, Response, Value};
 use schism_core::network::ip_address::host_address;
+use schism_core::scenario::HostSettings;
+use schism_core::systems::OperationText;
+use schism_core::trace::time::ScenarioTime;
+use schism_core::trace::{HostId, KeyScope, Role};
+use schism_harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Program};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -402,7 +402,7 @@ impl StoreClients {
         }
     }
 
-    /// Implements [`Service::call`](schism::harness::Service::call).
+    /// Implements [`Service::call`](schism_harness::Service::call).
     ///
     /// # Panics
     /// Panics if `call` names a node of another run.

@@ -1,10 +1,10 @@
 //! Reads and validates the fields that describe the hosts: `stateless_nodes`, `hostnames` and `date`.
 
 use super::{Checked, Fields, MAX_NODES, Parser, elements, field};
-use schism::harness::{NodeGroup, NodeSelection};
-use schism::scenario::{HostSettings, Hostnames, StartDate, Timestamp};
-use schism::trace::HostId;
 use schism_core::clock::interpose;
+use schism_core::scenario::{HostSettings, Hostnames, StartDate, Timestamp};
+use schism_core::trace::HostId;
+use schism_harness::{NodeGroup, NodeSelection};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::{Duration, UNIX_EPOCH};

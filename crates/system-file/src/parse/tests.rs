@@ -1,5 +1,5 @@
 use super::*;
-use schism::scenario::built_in_scenarios;
+use schism_core::scenario::built_in_scenarios;
 
 const SYSTEM_FILE: &str = r#"version = 1
 initial_leader = "smallest_site"
@@ -23,7 +23,7 @@ fn parse(text: &str) -> Checked<SystemSpec> {
     SystemSpec::parse("mine.toml", text, Some("/project/mine.toml".into()))
 }
 
-fn expand(spec: &SystemSpec, node: u16) -> schism::harness::ExpandedProgram {
+fn expand(spec: &SystemSpec, node: u16) -> schism_harness::ExpandedProgram {
     let layout = ClusterLayout::new(&find_built_in("split-brain").unwrap().settings);
     spec.programs(HostId(node), &layout, &spec.definitions)[0]
         .expand(HostId(node), &layout, |node| format!("/data/{node}"))

@@ -1,10 +1,10 @@
 //! Loads the stores that a command names, and generates and performs their runs.
 
 use crate::run_launcher::{NamedStore, RealRun, run_on_real_processes};
-use schism::run::{RunOptions, System};
-use schism::scenario::is_program;
-use schism::scenario::{DeclaredSystem, FaultAssumptions, Generator, RunInput, RunSpec, StartDate};
 use schism_commands::{CliError, Terminal};
+use schism_core::run::{RunOptions, System};
+use schism_core::scenario::is_program;
+use schism_core::scenario::{DeclaredSystem, Generator, RunInput, RunSpec, StartDate};
 use schism_system_file::spec::SystemSpec;
 
 /// Loads a system file by name or path.
@@ -31,10 +31,9 @@ pub(super) fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) ->
 
     let mut specs = Vec::new();
     for store in stores {
-        let assumptions = FaultAssumptions {
-            excluded_faults: excluded.clone(),
-            ..store.spec.assumptions.clone()
-        };
+        let mut assumptions = store.spec.assumptions.clone();
+        assumptions.excluded_faults = excluded.clone();
+
         let declared = DeclaredSystem {
             assumptions,
             hosts: store.spec.definitions.hosts.clone(),
@@ -93,8 +92,8 @@ pub(super) fn run_with_progress(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::fault::kinds::FaultKindId;
-    use schism::scenario::load;
+    use schism_core::fault::kinds::FaultKindId;
+    use schism_core::scenario::load;
 
     #[test]
     fn swarm_gives_the_run_that_the_simulator_executes() {
@@ -109,7 +108,7 @@ mod tests {
         let system = System::from_trusted_name("etcd").unwrap();
 
         for seed in 0..3 {
-            let simulated = schism::run::generate(scenario.clone(), system, seed).unwrap();
+            let simulated = schism_core::run::generate(scenario.clone(), system, seed).unwrap();
             assert_eq!(simulated.settings.topology().node_count, 5);
             assert_eq!(generate(scenario.clone().into(), &stores, seed).unwrap(), [simulated]);
         }

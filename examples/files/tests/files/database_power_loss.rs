@@ -2,7 +2,7 @@
 
 use crate::line_protocol::{send_request, serve};
 use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
-use schism::fault::kinds::PowerLoss;
+use schism::fault::PowerLoss;
 use schism::prelude::*;
 use std::error::Error;
 use std::marker::PhantomData;
@@ -130,12 +130,11 @@ async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Re
     let mut record = 0;
     for _ in 0..50 {
         let failing_operation = 1 + cluster.client_host().random_below(80);
-        cluster.inject(PowerLoss {
-            target: "n1".into(),
-            torn: true,
-            at_operation: Some(failing_operation),
-            from_seek: false,
-        });
+        cluster.inject(
+            PowerLoss::new("n1")
+                .with_torn_writes(true)
+                .at_operation(failing_operation),
+        );
 
         while cluster.call("n1", LogOp::Append(record)).await.is_ok() {
             record += 1;

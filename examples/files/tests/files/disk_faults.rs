@@ -1,7 +1,7 @@
 //! Disk faults other than power loss, as seen by a node.
 
 use crate::logs::Logs;
-use schism::fault::kinds::{DiskErrors, FaultKind, FullDisk, SlowDisk};
+use schism::fault::{DiskErrors, FaultKind, FullDisk, SlowDisk};
 use schism::prelude::*;
 use std::time::Duration;
 
@@ -13,10 +13,7 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
     cluster.call("n1", (KEY, LogOp::Append(1))).await?;
 
     let full_disk = FullDisk { target: "n1".into() };
-    let disk_errors = DiskErrors {
-        target: "n1".into(),
-        at_operation: None,
-    };
+    let disk_errors = DiskErrors::new("n1");
     for fault in [FaultKind::from(full_disk), FaultKind::from(disk_errors)] {
         let handle = cluster.inject(fault);
         assert!(cluster.call("n1", (KEY, LogOp::Append(2))).await.is_err());

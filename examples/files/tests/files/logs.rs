@@ -1,7 +1,7 @@
 //! A service that appends to log files with `std::fs`. Each node stores the logs of some of the keys.
 
 use crate::line_protocol::{send_request, serve};
-use schism::fault::kinds::PowerLoss;
+use schism::fault::PowerLoss;
 use schism::prelude::*;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -140,12 +140,7 @@ async fn tear_appends(cluster: Cluster<Logs>) -> Result<(), ClientError> {
     for round in 1..=10 {
         cluster.call_any((0, LogOp::Append(2 * round))).await?;
 
-        cluster.inject(PowerLoss {
-            target: "n1".into(),
-            torn: true,
-            at_operation: Some(2),
-            from_seek: false,
-        });
+        cluster.inject(PowerLoss::new("n1").with_torn_writes(true).at_operation(2));
         assert!(cluster.call("n1", (0, LogOp::Append(2 * round + 1))).await.is_err());
 
         cluster.restart("n1");

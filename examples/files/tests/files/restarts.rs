@@ -1,6 +1,6 @@
 //! What a node can do and observe around a power loss or a disk error.
 
-use schism::fault::kinds::{DiskErrors, PowerLoss, Wipe};
+use schism::fault::{DiskErrors, PowerLoss, Wipe};
 use schism::net::UdpSocket;
 use schism::prelude::*;
 use std::fs::{self, File};
@@ -90,12 +90,7 @@ fn lengths(cluster: &Cluster<Node>) -> Vec<usize> {
 async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
     for _ in 0..100 {
         cluster.sleep(Duration::from_millis(10)).await;
-        cluster.inject(PowerLoss {
-            target: "n1".into(),
-            torn: true,
-            at_operation: None,
-            from_seek: false,
-        });
+        cluster.inject(PowerLoss::new("n1").with_torn_writes(true));
         cluster.restart("n1");
     }
 
@@ -121,12 +116,7 @@ async fn file_survives_a_crash_but_not_a_wipe(cluster: Cluster<Node>) {
 
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
 async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
-    cluster.inject(PowerLoss {
-        target: "n1".into(),
-        torn: false,
-        at_operation: Some(3),
-        from_seek: false,
-    });
+    cluster.inject(PowerLoss::new("n1").at_operation(3));
     cluster.sleep(Duration::from_millis(500)).await;
 
     assert!(lengths(&cluster).is_empty());
@@ -135,10 +125,7 @@ async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
 async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
     cluster.sleep(Duration::from_millis(50)).await;
-    cluster.inject(DiskErrors {
-        target: "n1".into(),
-        at_operation: None,
-    });
+    cluster.inject(DiskErrors::new("n1"));
     cluster.sleep(Duration::from_millis(1500)).await;
 
     assert_eq!(lengths(&cluster), [1, 1]);

@@ -2,7 +2,7 @@
 //! one on flush. Without this, every write would be one segment, whatever its size.
 
 use super::PacketCallback;
-use schism::host::stream::Stream;
+use schism_core::network::stream::Stream;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -84,7 +84,7 @@ mod tests {
     use super::super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
     use super::*;
     use Step::{Flush, Write};
-    use schism::host::Host;
+    use schism_core::host::Host;
     use std::sync::Arc;
     use std::time::Duration;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

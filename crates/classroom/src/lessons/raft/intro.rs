@@ -6,8 +6,8 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
-use schism::run::RunError;
-use schism::trace::time::ScenarioTime;
+use schism_core::run::RunError;
+use schism_core::trace::time::ScenarioTime;
 use schism_slides::RunState;
 use serde::{Deserialize, Serialize};
 

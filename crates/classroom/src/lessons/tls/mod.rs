@@ -372,9 +372,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
 mod tests {
     use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
     use super::*;
-    use schism::host::Host;
-    use schism::host::stream::Stream;
-    use schism::trace::digest::Digest;
+    use schism_core::host::Host;
+    use schism_core::network::stream::Stream;
+    use schism_core::trace::digest::Digest;
     use std::cell::Cell;
     use tokio_rustls::TlsConnector;
 

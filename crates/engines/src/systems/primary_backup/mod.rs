@@ -151,9 +151,8 @@ impl Cluster for PrimaryBackupCluster {
 impl SystemUnderTest for PrimaryBackupCluster {
     /// A lease has no margin for drift.
     fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        schism_core::systems::FaultAssumptions {
-            max_drift_ppm: 0,
-            ..Default::default()
-        }
+        let mut assumptions = schism_core::systems::FaultAssumptions::default();
+        assumptions.max_drift_ppm = 0;
+        assumptions
     }
 }

@@ -9,6 +9,7 @@ use crate::linux::thread::{SyscallError, Thread};
 use crate::{ProcessError, TEMP_DIR};
 use nix::errno::Errno;
 use nix::libc;
+use schism_sim::host::SimStateAccess;
 use schism_trace::rng;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

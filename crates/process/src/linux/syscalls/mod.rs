@@ -31,6 +31,7 @@ use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use schism_sim::executor::process_table::RefusedCall;
+use schism_sim::host::SimStateAccess;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;

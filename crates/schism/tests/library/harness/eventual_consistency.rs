@@ -1,11 +1,11 @@
 //! Tests of the convergence check, on a store whose nodes accept updates locally and exchange them by gossip.
 
 use super::run_service;
-use schism::harness::ConvergentModel;
+use schism::model::ConvergentModel;
 use schism::net::UdpSocket;
 use schism::prelude::*;
-use schism::run::Verdict;
-use schism::scenario::Scenario;
+use schism_core::run::Verdict;
+use schism_core::scenario::Scenario;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -205,7 +205,7 @@ fn key_value(bug: Bug) -> Gossip<KeyValue> {
 }
 
 fn scenario() -> Scenario {
-    schism::scenario::load("tests/library/harness/gossip.toml").unwrap()
+    schism_core::scenario::load("tests/library/harness/gossip.toml").unwrap()
 }
 
 #[track_caller]

@@ -5,10 +5,10 @@
 //! majority has confirmed its leadership, or under a lease.
 
 use super::{failure_output, read_frame, run, run_service, serve, unwrapped, write_frame};
-use schism::kv::Command;
+use schism::host::HostId;
 use schism::prelude::*;
-use schism::run::Verdict;
-use schism::trace::HostId;
+use schism_core::kv::Command;
+use schism_core::run::Verdict;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -673,7 +673,7 @@ fn correct_store_passes_swarm() -> ReplicatedStore {
 
 #[test]
 fn default_scenario_finds_each_bug_within_twenty_seeds() {
-    let mut scenario = schism::scenario::load("service").unwrap();
+    let mut scenario = schism_core::scenario::load("service").unwrap();
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 
@@ -728,8 +728,7 @@ fn passing_test_prints_coverage_summary() {
 fn store_with_known_failure() -> ReplicatedStore {
     let mut store = ReplicatedStore::new(Variant::UnconfirmedReads);
     if let Ok(symptom) = std::env::var("KNOWN_SYMPTOM") {
-        let because = "Reported.".into();
-        store.known_failures.push(KnownFailure { symptom, because });
+        store.known_failures.push(KnownFailure::new(symptom, "Reported."));
     }
     store
 }

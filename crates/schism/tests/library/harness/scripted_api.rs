@@ -4,8 +4,8 @@ use super::{
     InjectedBug, SingleServer, env_assignment, failure_output, read_frame, send_request, single_server, text_after,
     unwrapped, write_frame,
 };
-use schism::fault::kinds::{Clock, Flapping, Wipe};
-use schism::host::block_device::BlockDevice;
+use schism::fault::{Clock, Flapping, Wipe};
+use schism::host::BlockDevice;
 use schism::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -199,11 +199,7 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     check_isolation_loss_and_latency(&cluster).await;
     check_flapping(&cluster).await;
 
-    let clock_fault = cluster.inject(Clock {
-        target: "@leader".into(),
-        offset_ms: 5000,
-        drift_ppm: 0,
-    });
+    let clock_fault = cluster.inject(Clock::new("@leader").with_offset_ms(5000));
     cluster.end_fault(clock_fault);
 
     // Calls can run concurrently.

@@ -6,6 +6,7 @@ use crate::fault::combined_effects::{ClockSkew, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 /// Clock skew on a node. The offset affects wall-clock time, and the drift also affects timers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Clock {
     /// The targeted node or role.
     pub target: Target,
@@ -15,6 +16,31 @@ pub struct Clock {
     /// The drift relative to true time, in parts per million. A negative value makes the clock run slow.
     #[serde(default)]
     pub drift_ppm: i64,
+}
+
+impl Clock {
+    /// Creates a fault of the clock of `target`, which still needs an offset or a drift.
+    pub fn new(target: impl Into<Target>) -> Clock {
+        Clock {
+            target: target.into(),
+            offset_ms: 0,
+            drift_ppm: 0,
+        }
+    }
+
+    /// Adds `offset_ms` to the wall-clock time.
+    #[must_use]
+    pub fn with_offset_ms(mut self, offset_ms: i64) -> Clock {
+        self.offset_ms = offset_ms;
+        self
+    }
+
+    /// Makes the clock run fast, or slow if `drift_ppm` is negative.
+    #[must_use]
+    pub fn with_drift_ppm(mut self, drift_ppm: i64) -> Clock {
+        self.drift_ppm = drift_ppm;
+        self
+    }
 }
 
 impl fmt::Display for Clock {

@@ -5,6 +5,7 @@ use super::prelude::*;
 /// A command of an operator, such as a compaction or the move of a shard. The fault only starts it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Command {
     /// The name under which the system declares the command.
     pub name: String,
@@ -13,6 +14,17 @@ pub struct Command {
     /// A second node that the command concerns. The default is the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<Target>,
+}
+
+impl Command {
+    /// Creates a fault that runs the command `name` on `target`.
+    pub fn new(name: &str, target: impl Into<Target>) -> Command {
+        Command {
+            target: target.into(),
+            name: name.to_owned(),
+            peer: None,
+        }
+    }
 }
 
 impl fmt::Display for Command {

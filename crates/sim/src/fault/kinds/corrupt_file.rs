@@ -6,6 +6,7 @@ use crate::fault::combined_effects::ProcessState;
 /// Damage to stored data. The process crashes, and one file is damaged before it restarts at the end of the fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct CorruptFile {
     /// The targeted node or role.
     pub target: Target,
@@ -15,6 +16,24 @@ pub struct CorruptFile {
     /// Whether the file is cut short. Otherwise one bit is flipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub truncate: bool,
+}
+
+impl CorruptFile {
+    /// Creates a fault that flips one bit in the largest file of `target`.
+    pub fn new(target: impl Into<Target>) -> CorruptFile {
+        CorruptFile {
+            target: target.into(),
+            file: String::new(),
+            truncate: false,
+        }
+    }
+
+    /// Sets whether the file is truncated instead.
+    #[must_use]
+    pub fn with_truncation(mut self, truncate: bool) -> CorruptFile {
+        self.truncate = truncate;
+        self
+    }
 }
 
 impl fmt::Display for CorruptFile {

@@ -8,6 +8,7 @@ use crate::fault::field_validation::validate_disk_operation_number;
 /// failed operation does not change the disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct DiskErrors {
     /// The targeted node or role.
     pub target: Target,
@@ -17,6 +18,23 @@ pub struct DiskErrors {
     /// Failures?", USENIX ATC 2020).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_operation: Option<u64>,
+}
+
+impl DiskErrors {
+    /// Creates a fault during which every disk operation of `target` fails.
+    pub fn new(target: impl Into<Target>) -> DiskErrors {
+        DiskErrors {
+            target: target.into(),
+            at_operation: None,
+        }
+    }
+
+    /// Makes only the `n`-th write or sync fail, counting from 1.
+    #[must_use]
+    pub fn at_operation(mut self, n: u64) -> DiskErrors {
+        self.at_operation = Some(n);
+        self
+    }
 }
 
 impl fmt::Display for DiskErrors {

@@ -6,12 +6,39 @@ use schism_trace::HostSet;
 /// A partition that separates one host, or the holder of a role, from all other nodes and optionally from clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Isolate {
     /// The host or role to isolate.
     pub target: Target,
     /// Whether the target is also partitioned from client hosts.
     #[serde(default)]
     pub from_clients: bool,
+}
+
+impl Isolate {
+    /// Creates a partition between `target` and the other nodes.
+    pub fn new(target: impl Into<Target>) -> Isolate {
+        Isolate {
+            target: target.into(),
+            from_clients: false,
+        }
+    }
+
+    /// Sets whether the target is also partitioned from the clients.
+    #[must_use]
+    pub fn with_client_partition(mut self, from_clients: bool) -> Isolate {
+        self.from_clients = from_clients;
+        self
+    }
+
+    /// Samples an isolation of the leader.
+    #[doc(hidden)]
+    pub fn sample_for_leader(sampler: &mut FaultParameterSampler) -> Isolate {
+        Isolate {
+            target: FaultParameterSampler::leader_target(),
+            from_clients: sampler.one_in(4),
+        }
+    }
 }
 
 impl fmt::Display for Isolate {
@@ -22,16 +49,6 @@ impl fmt::Display for Isolate {
             self.target.0,
             if self.from_clients { ", from clients too" } else { "" }
         )
-    }
-}
-
-impl Isolate {
-    /// Samples an isolation of the leader.
-    pub fn sample_for_leader(sampler: &mut FaultParameterSampler) -> Isolate {
-        Isolate {
-            target: FaultParameterSampler::leader_target(),
-            from_clients: sampler.one_in(4),
-        }
     }
 }
 

@@ -11,6 +11,7 @@ use schism_trace::HostSet;
 /// The other nodes are removed, unless they are listed as learners. When the fault ends, all become voters again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Membership {
     /// The voters while the fault is active.
     pub voters: Vec<Target>,
@@ -26,6 +27,13 @@ impl Membership {
             voters,
             learners: Vec::new(),
         }
+    }
+
+    /// Also keeps `learners`, which receive the log and do not vote.
+    #[must_use]
+    pub fn with_learners(mut self, learners: Vec<Target>) -> Membership {
+        self.learners = learners;
+        self
     }
 }
 

@@ -9,6 +9,7 @@ use schism_trace::MessageKind;
 /// A fault that randomly drops, reorders or duplicates messages from `from` to `to`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Messages {
     /// The senders. An empty list denotes all hosts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -18,6 +19,7 @@ pub struct Messages {
     pub to: Vec<Target>,
     /// The affected message kinds. An empty list denotes all kinds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
     pub kinds: Vec<MessageKind>,
     /// The fault rates.
     #[serde(flatten)]
@@ -33,6 +35,23 @@ impl Messages {
             kinds: Vec::new(),
             chaos,
         }
+    }
+
+    /// Applies `chaos` to the messages in one direction. An empty list denotes all hosts.
+    pub fn between(from: Vec<Target>, to: Vec<Target>, chaos: MessageChaos) -> Messages {
+        Messages {
+            from,
+            to,
+            ..Messages::all(chaos)
+        }
+    }
+
+    /// Restricts the fault to these kinds of message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_kinds(mut self, kinds: Vec<MessageKind>) -> Messages {
+        self.kinds = kinds;
+        self
     }
 }
 

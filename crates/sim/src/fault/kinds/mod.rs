@@ -99,20 +99,23 @@ macro_rules! kinds {
 
         $(pub use $file::$Kind;)*
 
-        /// A fault of any kind.
+        /// A fault of any kind. Each kind converts into it.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(tag = "fault", rename_all = "snake_case")]
+        #[non_exhaustive]
         pub enum FaultKind {
-            $(#[doc = concat!("See [`struct@", stringify!($Kind), "`].")] $Kind($Kind),)*
+            $(#[doc(hidden)] $Kind($Kind),)*
         }
 
         /// A kind of fault, without its parameters. Kinds are ordered by name.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
+        #[non_exhaustive]
         pub enum FaultKindId {
             $(#[doc = concat!("See [`struct@", stringify!($Kind), "`].")] $Kind,)*
         }
 
+        #[doc(hidden)]
         impl FaultKindId {
             /// All kinds, in declaration order.
             pub const ALL: &'static [FaultKindId] = &[$(FaultKindId::$Kind),*];
@@ -140,6 +143,7 @@ macro_rules! kinds {
             }
         }
 
+        #[doc(hidden)]
         impl FaultKind {
            /// The descriptors of all kinds, in declaration order.
            pub const DESCRIPTORS: &'static [FaultDescriptor] = &[$($Kind::DESCRIPTOR),*];
@@ -242,6 +246,7 @@ impl PartialOrd for FaultKindId {
     }
 }
 
+#[doc(hidden)]
 impl FaultKind {
     /// Returns the descriptor of this fault's kind.
     pub fn descriptor(&self) -> &'static FaultDescriptor {

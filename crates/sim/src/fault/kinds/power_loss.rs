@@ -11,6 +11,7 @@ const OPERATIONS_AFTER_SEEK: u64 = 4;
 /// ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct PowerLoss {
     /// The targeted node or role.
     pub target: Target,
@@ -27,6 +28,32 @@ pub struct PowerLoss {
     /// rewrites and header updates cause seeks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_seek: bool,
+}
+
+impl PowerLoss {
+    /// Creates an immediate power loss of `target`, which discards all unsynced writes.
+    pub fn new(target: impl Into<Target>) -> PowerLoss {
+        PowerLoss {
+            target: target.into(),
+            torn: false,
+            at_operation: None,
+            from_seek: false,
+        }
+    }
+
+    /// Sets whether some unsynced writes reach the disk.
+    #[must_use]
+    pub fn with_torn_writes(mut self, torn: bool) -> PowerLoss {
+        self.torn = torn;
+        self
+    }
+
+    /// Delays the power loss until the `n`-th write or sync, counting from 1.
+    #[must_use]
+    pub fn at_operation(mut self, n: u64) -> PowerLoss {
+        self.at_operation = Some(n);
+        self
+    }
 }
 
 impl fmt::Display for PowerLoss {

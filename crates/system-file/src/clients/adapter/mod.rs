@@ -16,11 +16,11 @@ use super::{
 };
 use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
-use schism::harness::ClusterLayout;
-use schism::kv::{Op, Response};
-use schism::trace::time::DurationExt;
-use schism::trace::{HostId, KeyScope};
+use schism_core::kv::{Op, Response};
 use schism_core::network::ip_address::host_address;
+use schism_core::trace::time::DurationExt;
+use schism_core::trace::{HostId, KeyScope};
+use schism_harness::ClusterLayout;
 use schism_process::last_lines;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -2,8 +2,8 @@
 
 use super::{RedisClient, TRIAL_KEY, build_command};
 use redis::{Cmd, RedisResult, Value};
-use schism::kv::Op;
-use schism::trace::HostId;
+use schism_core::kv::Op;
+use schism_core::trace::HostId;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

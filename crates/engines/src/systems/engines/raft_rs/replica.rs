@@ -13,7 +13,7 @@ use crate::systems::engines::peer_mailbox::{Mailbox, MessageClass, OutgoingMessa
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{INVALID_ID, RawNode, ReadState, Ready, SnapshotStatus, StateRole};
-use schism_core::host::{Host, lock};
+use schism_core::host::{Host, SimStateAccess, lock};
 use schism_core::kv::{Command, Value};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::{EventKind, HostId, LogPosition, MessageKind};
