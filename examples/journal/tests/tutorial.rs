@@ -4,15 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The files that the guides quote, relative to `examples/`.
-const QUOTED_FILES: [&str; 8] = [
+/// The files that the tutorial and its reference page quote, relative to `examples/`.
+const QUOTED_FILES: [&str; 3] = [
     "journal/tests/chaos.rs",
-    "lock/tests/chaos.rs",
-    "files/tests/files/logs.rs",
-    "files/tests/files/votes.rs",
     "quorum-kv/tests/chaos.rs",
-    "../crates/schism/tests/library/harness/instrumentation.rs",
-    "../crates/schism/tests/programs/main.rs",
     "../crates/node-protocol/tests/nodes/test_attribute.rs",
 ];
 
@@ -132,8 +127,11 @@ fn tutorial_shows_the_actual_command_output() {
 
 #[test]
 fn tutorial_excerpts_match_the_source() {
-    let guides = [tutorial_path(), tutorial_path().with_file_name("existing-service.md")];
-    let text = guides.map(|path| std::fs::read_to_string(path).unwrap()).concat();
+    let reference = include_str!("../../../docs/reference/rust-tests.md");
+    // The code in the last section is not quoted from a test.
+    let (reference, _) = reference.split_once("## openraft applications").unwrap();
+    let text = std::fs::read_to_string(tutorial_path()).unwrap() + reference;
+
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let sources = QUOTED_FILES.map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
 
