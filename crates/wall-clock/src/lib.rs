@@ -1,5 +1,5 @@
 //! Runs a system file as real processes on the wall clock, with the simulator's fault schedule, workload and checks. This
-//! checks the results of the simulator. Linux only. See `docs/guides/wall-clock.md`.
+//! checks the results of the simulator. Linux only. See `docs/reference/wall-clock.md`.
 //!
 //! * [`cli`]: the `real` command.
 //! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.

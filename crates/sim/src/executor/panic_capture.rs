@@ -18,7 +18,7 @@ const EXPLANATIONS: [(&[&str], &str); 4] = [
     (
         &["cannot access a scoped thread local variable"],
         "a scoped thread-local is not set, as when `turmoil::net` is used outside a turmoil host; use `schism::net` \
-         instead, see docs/guides/test-a-service.md#migrate-a-turmoil-test",
+         instead, see docs/reference/rust-tests.md#equivalents-of-turmoils-api",
     ),
     (
         &["but IO is disabled"],
