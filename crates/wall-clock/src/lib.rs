@@ -1,5 +1,5 @@
 //! Runs a system file as real processes on the wall clock, with the simulator's fault schedule, workload and checks. This
-//! checks the results of the simulator. Linux only. See `docs/guides/wall-clock.md`.
+//! checks the results of the simulator. Linux only. See `docs/reference/wall-clock.md`.
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
