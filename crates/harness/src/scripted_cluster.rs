@@ -334,7 +334,7 @@ impl<S: Service> Cluster<S> {
         self.end_matching(|kind| matches!(kind, FaultKind::Pause(Pause { target }) if target.0 == node));
     }
 
-    /// Sets whether the service's [`buggify!`](crate::buggify) fault points may fire. Initially they may not.
+    /// Sets whether the service's [`buggify!`](schism_sim::buggify) fault points may fire. Initially they may not.
     pub fn set_fault_points(&self, may_fire: bool) {
         let until = if may_fire {
             ScenarioTime::NEVER

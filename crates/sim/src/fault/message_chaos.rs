@@ -124,7 +124,11 @@ impl MessageChaos {
         duplicate_ppm: 0,
         jitter_ms: 0,
     };
+}
 
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl MessageChaos {
     /// Combines two sets of rates. Probabilities are treated as independent, so p and q combine to 1 - (1 - p)(1 - q).
     /// For delays, the larger value is used.
     pub fn combine(&self, other: &MessageChaos) -> MessageChaos {

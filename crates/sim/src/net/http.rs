@@ -12,14 +12,13 @@ use crate::host::Host;
 use hyper::body::Body;
 use hyper::client::conn::http1::handshake;
 use hyper::header::HOST;
+use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 
 pub use super::http_connector::HttpConnector;
-#[doc(no_inline)]
-pub use hyper::{Request, Response};
 
 /// Sends an HTTP/1.1 request from `host` on a new connection, and returns the complete response. Invalid UTF-8 in
 /// its body is replaced.

@@ -12,6 +12,7 @@ pub trait ToSocketAddrs {
     ///
     /// # Errors
     /// Returns `InvalidInput` if the value is not a host and port, and `NotFound` if the host name is unknown.
+    #[doc(hidden)]
     fn to_socket_addr(&self) -> io::Result<SocketAddr>;
 }
 

@@ -112,7 +112,7 @@ macro_rules! kinds {
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
         pub enum FaultKindId {
-            $(#[doc = concat!("See [`struct@", stringify!($Kind), "`].")] $Kind,)*
+            $(#[doc = concat!("The fault `", stringify!($file), "`.")] $Kind,)*
         }
 
         #[doc(hidden)]
