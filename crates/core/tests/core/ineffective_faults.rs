@@ -131,3 +131,24 @@ fn triggered_fault_must_be_exercised_like_a_timed_one() {
         );
     }
 }
+
+#[test]
+fn of_many_nested_faults_only_the_first_and_the_stronger_one_have_an_effect() {
+    let mut faults = Vec::new();
+    for index in 0..200 {
+        let kind = if index == 100 { "crash" } else { "pause" };
+        let at_ms = 3000 + index;
+        let for_ms = 3000 - 2 * index;
+        faults.push(format!(
+            "{{ fault = '{kind}', target = 'n3', at_ms = {at_ms}, for_ms = {for_ms} }}"
+        ));
+    }
+    let reasons = outcome(&faults.join(", ")).inconclusive.join("; ");
+
+    assert!(
+        reasons.contains("had no effect: pause of n3, from 3.001 s"),
+        "{reasons}"
+    );
+    assert!(!reasons.contains("from 3.000 s"), "{reasons}");
+    assert!(!reasons.contains("crash"), "{reasons}");
+}

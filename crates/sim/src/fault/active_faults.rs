@@ -43,6 +43,7 @@ pub struct ActiveFaults {
     /// the baseline settings apply everywhere.
     chaos: Vec<MessageChaos>,
     processes: Vec<ProcessState>,
+    named_processes: Vec<BTreeMap<String, ProcessState>>,
     disks: Vec<DiskState>,
     clocks: Vec<ClockSkew>,
     members: Option<Members>,
@@ -72,6 +73,7 @@ impl ActiveFaults {
             links: vec![LinkState::default(); hosts * hosts],
             chaos: Vec::new(),
             processes: vec![ProcessState::Running; hosts],
+            named_processes: vec![BTreeMap::new(); hosts],
             disks: vec![DiskState::default(); hosts],
             clocks: vec![ClockSkew::default(); hosts],
             members: None,
@@ -195,17 +197,8 @@ impl ActiveFaults {
 
     /// Returns the state of each named process on `host` that a fault affects by itself.
     pub fn named_process_states(&self, host: HostId) -> BTreeMap<&str, ProcessState> {
-        let mut states = BTreeMap::<&str, ProcessState>::new();
-        for active in self.effects.iter().flatten() {
-            if let FaultEffect::NamedProcess(set, name, state) = &active.effect
-                && set.contains(host)
-            {
-                let combined = states.entry(name).or_default();
-                *combined = (*combined).max(*state);
-            }
-        }
-
-        states
+        let states = self.named_processes[host.index()].iter();
+        states.map(|(name, state)| (name.as_str(), *state)).collect()
     }
 
     /// Returns the state of the disk on `host`.
@@ -261,6 +254,7 @@ impl ActiveFaults {
     fn recompute(&mut self) {
         self.links.fill(LinkState::default());
         self.processes.fill(ProcessState::Running);
+        self.named_processes.fill(BTreeMap::new());
         self.disks.fill(DiskState::default());
         self.clocks.fill(ClockSkew::default());
         self.chaos.clear();
@@ -301,6 +295,7 @@ impl ActiveFaults {
             }
             FaultEffect::Messages { links, kinds, chaos } => self.add_message_chaos(links, kinds, chaos),
             FaultEffect::Process(set, state) => self.add_process_state(*set, *state),
+            FaultEffect::NamedProcess(set, name, state) => self.add_named_process_state(*set, name, *state),
             FaultEffect::Disk(set, state) => self.add_disk_state(*set, state),
             FaultEffect::DiskError(set, _) => {
                 for host in set.iter() {
@@ -336,7 +331,7 @@ impl ActiveFaults {
                 }
             }
             FaultEffect::Members(members) => self.members = Some(*members),
-            FaultEffect::NamedProcess(..) | FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
+            FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
         }
     }
 
@@ -358,16 +353,50 @@ impl ActiveFaults {
         }
     }
 
+    fn add_named_process_state(&mut self, hosts: HostSet, name: &str, state: ProcessState) {
+        for host in hosts.iter() {
+            let combined = self.named_processes[host.index()].entry(name.to_owned()).or_default();
+            *combined = (*combined).max(state);
+        }
+    }
+
     fn add_disk_state(&mut self, hosts: HostSet, state: &DiskState) {
         for host in hosts.iter() {
             self.disks[host.index()] = self.disks[host.index()].combine(state);
         }
     }
 
+    /// Returns the candidates that add to the effects of the active faults before them in the schedule.
+    pub fn effective_faults(&self, is_candidate: impl Fn(u32) -> bool) -> Vec<u32> {
+        if !self.active_indices().any(&is_candidate) {
+            return Vec::new();
+        }
+
+        // Both states grow by one fault at a time, because recomputing them for each fault would take quadratic time.
+        let mut without = self.clone();
+        without.effects.fill(None);
+        without.recompute();
+        let mut with = without.clone();
+
+        let mut effective = Vec::new();
+        for (fault, active) in (0u32..).zip(&self.effects) {
+            let Some(ActiveEffect { effect, dormant: false }) = active else {
+                continue;
+            };
+
+            with.add_effect(fault, effect);
+            if is_candidate(fault) && !with.is_equivalent(&without) {
+                effective.push(fault);
+            }
+            without.add_effect(fault, effect);
+        }
+        effective
+    }
+
     /// Returns `true` if two sets of active faults are indistinguishable to the hosts.
     ///
     /// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
-    pub fn is_equivalent(&self, other: &ActiveFaults) -> bool {
+    fn is_equivalent(&self, other: &ActiveFaults) -> bool {
         self.members() == other.members()
             && self
                 .topology
@@ -389,7 +418,7 @@ impl ActiveFaults {
 
         self.clock_state(node) == other.clock_state(node)
             && self.disk_state(node) == other.disk_state(node)
-            && self.named_process_states(node) == other.named_process_states(node)
+            && self.named_processes[node.index()] == other.named_processes[node.index()]
     }
 
     fn is_link_equivalent(&self, other: &ActiveFaults, from: HostId, to: HostId) -> bool {

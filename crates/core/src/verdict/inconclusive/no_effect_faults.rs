@@ -4,7 +4,6 @@
 //! the fault is redundant, such as a clock offset on a crashed node.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::active_faults::ActiveFaults;
 use crate::fault::definition::FaultTiming;
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::schedule::Fault;
@@ -126,7 +125,11 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         for transition in transitions {
             active.apply(transition, role_holders(started, transition.fault as usize));
         }
-        remove_effective_faults(&active, &mut redundant);
+
+        let effective = active.effective_faults(|fault| redundant.contains(&(fault as usize)));
+        for fault in effective {
+            redundant.remove(&(fault as usize));
+        }
     }
     redundant
 }
@@ -136,26 +139,4 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
 fn has_acted_once(fault: &Fault, span: &FaultSpan) -> bool {
     let has_target = fault.kind.role().is_none() || span.role_holders != RoleHolders::default();
     fault.kind.id().timing() == FaultTiming::Once && has_target
-}
-
-/// Removes from `redundant` each active fault that adds to the effects of the active faults before it.
-fn remove_effective_faults(active: &ActiveFaults, redundant: &mut BTreeSet<usize>) {
-    // Skip the comparison if every active fault is already known to have an effect.
-    if !active
-        .active_indices()
-        .any(|fault| redundant.contains(&(fault as usize)))
-    {
-        return;
-    }
-
-    let faults: Vec<u32> = active.active_indices().collect();
-    let mut with = active.clone();
-    for fault in faults.into_iter().rev() {
-        let mut without = with.clone();
-        without.end(fault);
-        if redundant.contains(&(fault as usize)) && !with.is_equivalent(&without) {
-            redundant.remove(&(fault as usize));
-        }
-        with = without;
-    }
 }
