@@ -257,12 +257,12 @@ fn program_that_cannot_start_gets_the_refused_calls() {
         "refused these system calls, which it does not implement: semget",
     );
 
-    // Make it set an unimplemented socket option first. `SO_RCVLOWAT` is 18, and `SOL_SOCKET` is 1.
+    // Make it set an unimplemented socket option first.
     edit(
         &dir,
         "operator.py",
         "import ctypes",
         "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)",
     );
-    assert_prints(&dir, RUN, exit::HARNESS, "setsockopt of option 18 at level 1");
+    assert_prints(&dir, RUN, exit::HARNESS, "setsockopt of SO_RCVLOWAT");
 }

@@ -349,6 +349,6 @@ fn invalid_triggers_are_rejected() {
 
     let text = small_scenario(vec![valid]).to_toml().replace("candidacy", "candidate");
     let error = Scenario::parse("file", &text).unwrap_err().to_plain_text();
-    assert!(error.contains("unknown name `candidate`"), "{error}");
+    assert!(error.contains("unknown value `candidate` for `event`"), "{error}");
     assert!(error.contains("candidacy"), "{error}");
 }

@@ -32,6 +32,26 @@ const STORED: &[OptionKey] = &[
     (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT), (SOL_TCP, TCP_QUICKACK),
 ];
 
+/// Lists the options of each level with their names.
+macro_rules! named_options {
+    ($($level:ident: $($option:ident),+;)+) => {
+        &[$($((($level, $option), stringify!($option)),)+)+]
+    };
+}
+
+/// The names of the common options that are not implemented.
+const REFUSED_NAMES: &[(OptionKey, &str)] = named_options! {
+    SOL_SOCKET: SO_ATTACH_FILTER, SO_ATTACH_REUSEPORT_CBPF, SO_BINDTODEVICE, SO_BUSY_POLL, SO_DEBUG, SO_INCOMING_CPU,
+        SO_MARK, SO_NO_CHECK, SO_PASSCRED, SO_PEEK_OFF, SO_RCVLOWAT, SO_RXQ_OVFL, SO_SNDLOWAT, SO_TIMESTAMP,
+        SO_TIMESTAMPING, SO_TIMESTAMPNS, SO_TXTIME, SO_ZEROCOPY;
+    SOL_IP: IP_FREEBIND, IP_HDRINCL, IP_MINTTL, IP_OPTIONS, IP_RECVERR, IP_RECVORIGDSTADDR, IP_RECVTOS, IP_RECVTTL,
+        IP_TRANSPARENT;
+    SOL_IPV6: IPV6_DONTFRAG, IPV6_FREEBIND, IPV6_MTU, IPV6_RECVERR, IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS, IPV6_TRANSPARENT;
+    SOL_TCP: TCP_FASTOPEN_CONNECT, TCP_INQ, TCP_LINGER2, TCP_MAXSEG, TCP_MD5SIG, TCP_NOTSENT_LOWAT, TCP_SYNCNT,
+        TCP_THIN_LINEAR_TIMEOUTS, TCP_ULP, TCP_WINDOW_CLAMP;
+    SOL_UDP: UDP_CORK, UDP_GRO, UDP_SEGMENT;
+};
+
 /// Returns the size of a buffer for which a program has requested `bytes`.
 pub(super) fn buffer_bytes(bytes: i32) -> usize {
     let granted = (bytes as u32).min(MAX_BUFFER_BYTES as u32) as i32;
@@ -78,6 +98,10 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
 
 /// Returns the name of an option that is not implemented, for the list of refused calls.
 pub(super) fn feature_name(key: OptionKey) -> String {
+    if let Some((_, name)) = REFUSED_NAMES.iter().find(|(known, _)| *known == key) {
+        return format!("setsockopt of {name}");
+    }
+
     match key {
         (SOL_IP, IP_MULTICAST_IF..=MCAST_MSFILTER)
         | (SOL_IPV6, IPV6_MULTICAST_IF..=IPV6_DROP_MEMBERSHIP | MCAST_JOIN_GROUP..=MCAST_MSFILTER) => MULTICAST.into(),

@@ -251,7 +251,9 @@ impl<'a> TomlDocument<'a> {
             let is_own_field = key_spans.contains(&span);
             let siblings = if is_own_field { siblings } else { &[] };
             let help = match error.kind {
-                TypeErrorKind::UnknownName(name, allowed) => allowed_names_help(&name, [allowed, siblings].concat()),
+                TypeErrorKind::UnknownName(name, allowed) | TypeErrorKind::UnknownVariant(name, allowed) => {
+                    allowed_names_help(&name, [allowed, siblings].concat())
+                }
                 TypeErrorKind::MissingField(name) => format!("write `{name} = ...` here"),
                 TypeErrorKind::NotAList => self.list_help.to_owned(),
                 TypeErrorKind::Other => self.format_help.to_owned(),

@@ -6,7 +6,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeSeed, Error as _, IntoDeserializer, Visitor};
 use std::ops::Range;
 use toml::Spanned;
-use toml::de::{DeArray, DeTable, DeValue};
+use toml::de::{DeArray, DeString, DeTable, DeValue};
 
 /// A mismatch between a TOML value and the type that it is read as.
 #[derive(Debug, thiserror::Error)]
@@ -22,9 +22,22 @@ pub(crate) struct TypeError {
 pub(crate) enum TypeErrorKind {
     /// The name of a field or variant is not one of the allowed names.
     UnknownName(String, &'static [&'static str]),
+    /// Like `UnknownName`, for a variant whose field the message does not name yet.
+    UnknownVariant(String, &'static [&'static str]),
     MissingField(&'static str),
     NotAList,
     Other,
+}
+
+impl TypeError {
+    /// Adds the innermost field to the message about an unknown variant.
+    fn in_field(mut self, field: &str) -> TypeError {
+        if let TypeErrorKind::UnknownVariant(name, allowed) = self.kind {
+            self.message += &format!(" for `{field}`");
+            self.kind = TypeErrorKind::UnknownName(name, allowed);
+        }
+        self
+    }
 }
 
 impl de::Error for TypeError {
@@ -47,8 +60,9 @@ impl de::Error for TypeError {
 
     fn unknown_variant(name: &str, allowed: &'static [&'static str]) -> TypeError {
         TypeError {
-            message: format!("unknown name `{name}`"),
-            ..TypeError::unknown_field(name, allowed)
+            message: format!("unknown value `{name}`"),
+            kind: TypeErrorKind::UnknownVariant(name.to_owned(), allowed),
+            span: None,
         }
     }
 
@@ -64,49 +78,62 @@ impl de::Error for TypeError {
 /// A deserializer for a value or a key. It reads a date or time as a string.
 pub(crate) struct ValueDeserializer<'i>(pub Spanned<DeValue<'i>>);
 
-/// The elements of an array, or the keys and values of a table in turn.
-struct Children<'i>(std::vec::IntoIter<Spanned<DeValue<'i>>>);
-
-impl<'i> Children<'i> {
-    fn from_array(array: DeArray<'i>) -> Children<'i> {
-        let children: Vec<_> = array.into_iter().collect();
-        Children(children.into_iter())
-    }
-
-    fn from_table(table: DeTable<'i>) -> Children<'i> {
-        let mut children = Vec::new();
-        for (key, value) in table {
-            children.push(Spanned::new(key.span(), DeValue::String(key.into_inner())));
-            children.push(value);
-        }
-        Children(children.into_iter())
-    }
+/// Deserializes an element, a key or a value. An error without a location gets that of `child`.
+fn deserialize_child<'de, S: DeserializeSeed<'de>>(
+    seed: S,
+    child: Spanned<DeValue<'_>>,
+) -> Result<S::Value, TypeError> {
+    let span = child.span();
+    seed.deserialize(ValueDeserializer(child)).map_err(|error| TypeError {
+        span: error.span.or(Some(span)),
+        ..error
+    })
 }
 
-impl<'de> de::SeqAccess<'de> for Children<'_> {
+/// The remaining elements of an array.
+struct Elements<'i>(<DeArray<'i> as IntoIterator>::IntoIter);
+
+impl<'de> de::SeqAccess<'de> for Elements<'_> {
     type Error = TypeError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, TypeError> {
-        let Some(child) = self.0.next() else { return Ok(None) };
-        let span = child.span();
-        seed.deserialize(ValueDeserializer(child))
-            .map(Some)
-            .map_err(|error| TypeError {
-                span: error.span.or(Some(span)),
-                ..error
-            })
+        let Some(element) = self.0.next() else { return Ok(None) };
+        deserialize_child(seed, element).map(Some)
     }
 }
 
-impl<'de> de::MapAccess<'de> for Children<'_> {
+/// The entries of a table.
+struct Entries<'i> {
+    remaining: <DeTable<'i> as IntoIterator>::IntoIter,
+    /// The entry of which only the key has been read.
+    current: Option<(DeString<'i>, Spanned<DeValue<'i>>)>,
+}
+
+impl<'i> Entries<'i> {
+    fn new(table: DeTable<'i>) -> Entries<'i> {
+        Entries {
+            remaining: table.into_iter(),
+            current: None,
+        }
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Entries<'_> {
     type Error = TypeError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, TypeError> {
-        de::SeqAccess::next_element_seed(self, seed)
+        let Some((key, value)) = self.remaining.next() else {
+            return Ok(None);
+        };
+        self.current = Some((key.get_ref().clone(), value));
+
+        let key = Spanned::new(key.span(), DeValue::String(key.into_inner()));
+        deserialize_child(seed, key).map(Some)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, TypeError> {
-        Ok(de::SeqAccess::next_element_seed(self, seed)?.expect("a value should follow each key"))
+        let (key, value) = self.current.take().expect("a key should precede each value");
+        deserialize_child(seed, value).map_err(|error| error.in_field(&key))
     }
 }
 
@@ -129,8 +156,8 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
                 .and_then(|number| visitor.visit_f64(number)),
             DeValue::Boolean(value) => visitor.visit_bool(value),
             DeValue::Datetime(time) => visitor.visit_str(&time.to_string()),
-            DeValue::Array(array) => visitor.visit_seq(Children::from_array(array)),
-            DeValue::Table(table) => visitor.visit_map(Children::from_table(table)),
+            DeValue::Array(array) => visitor.visit_seq(Elements(array.into_iter())),
+            DeValue::Table(table) => visitor.visit_map(Entries::new(table)),
         }
     }
 
@@ -161,7 +188,7 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
         match self.0.into_inner() {
             DeValue::String(name) => visitor.visit_enum(name.as_ref().into_deserializer()),
             DeValue::Table(table) if table.len() == 1 => {
-                visitor.visit_enum(MapAccessDeserializer::new(Children::from_table(table)))
+                visitor.visit_enum(MapAccessDeserializer::new(Entries::new(table)))
             }
             _ => Err(TypeError::custom("expected a string, or a table with one entry")),
         }
