@@ -20,6 +20,16 @@ pub fn hash_text(text: &str) -> u64 {
     parser.hash_until(b"").0
 }
 
+/// Sorts the items of the maps and sets in a `Debug` text, so that equal values have the same text.
+pub fn sort_maps_and_sets(text: &str) -> String {
+    let mut parser = Parser {
+        text: text.as_bytes(),
+        position: 0,
+    };
+    let (sorted, _) = parser.sort_until(b"");
+    String::from_utf8_lossy(&sorted).into_owned()
+}
+
 struct Parser<'a> {
     text: &'a [u8],
     position: usize,
@@ -43,7 +53,7 @@ impl Parser<'_> {
                 b'(' => self.hash_until(b")").0,
                 b'[' => self.hash_until(b"]").0,
                 b'{' => self.hash_unordered_items(),
-                b'"' | b'\'' => self.hash_literal(byte),
+                b'"' | b'\'' => rng::hash_bytes(0, self.read_literal(byte)),
                 _ => 0,
             };
             hash = combine(combine(hash, byte.into()), part);
@@ -62,8 +72,44 @@ impl Parser<'_> {
         }
     }
 
-    /// Hashes the rest of a string or a character.
-    fn hash_literal(&mut self, quote: u8) -> u64 {
+    /// Returns the sorted text up to one of `delimiters`. Also returns that delimiter, unless the text has ended.
+    fn sort_until(&mut self, delimiters: &[u8]) -> (Vec<u8>, Option<u8>) {
+        let mut sorted = Vec::new();
+        while let Some(byte) = self.next() {
+            if delimiters.contains(&byte) {
+                return (sorted, Some(byte));
+            }
+
+            let (contents, closing) = match byte {
+                b'(' => self.sort_until(b")"),
+                b'[' => self.sort_until(b"]"),
+                // Only a struct has a space after its brace. Its fields keep their order.
+                b'{' if self.text.get(self.position) == Some(&b' ') => self.sort_until(b"}"),
+                b'{' => self.sort_unordered_items(),
+                b'"' | b'\'' => (self.read_literal(byte).to_vec(), None),
+                _ => (Vec::new(), None),
+            };
+            sorted.push(byte);
+            sorted.extend(contents);
+            sorted.extend(closing);
+        }
+        (sorted, None)
+    }
+
+    fn sort_unordered_items(&mut self) -> (Vec<u8>, Option<u8>) {
+        let mut items = Vec::new();
+        loop {
+            let (item, delimiter) = self.sort_until(b",}");
+            items.push(item.trim_ascii_start().to_vec());
+            if delimiter != Some(b',') {
+                items.sort();
+                return (items.join(b", ".as_slice()), delimiter);
+            }
+        }
+    }
+
+    /// Reads the rest of a string or a character, including its closing quote.
+    fn read_literal(&mut self, quote: u8) -> &[u8] {
         let start = self.position;
         while let Some(byte) = self.next()
             && byte != quote
@@ -72,7 +118,7 @@ impl Parser<'_> {
                 self.next();
             }
         }
-        rng::hash_bytes(0, &self.text[start..self.position])
+        &self.text[start..self.position]
     }
 }
 
@@ -93,6 +139,7 @@ mod tests {
             (r#"{"a\",}", '('}"#, r#"{'(', "a\",}"}"#),
         ] {
             assert_eq!(hash_text(left), hash_text(right), "{left}");
+            assert_eq!(sort_maps_and_sets(right), left);
         }
     }
 
@@ -108,6 +155,7 @@ mod tests {
             ("} 1", "} 2"),
         ] {
             assert_ne!(hash_text(left), hash_text(right), "{left}");
+            assert_eq!(sort_maps_and_sets(right), right);
         }
     }
 }

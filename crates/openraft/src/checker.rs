@@ -8,7 +8,7 @@ use schism_core::check::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_core::history::{History, Operation};
 use schism_core::run::ModelCheckResult;
 use schism_core::trace::HostId;
-use schism_openraft_core::debug_hash::hash_text;
+use schism_openraft_core::debug_hash::{hash_text, sort_maps_and_sets};
 use std::fmt::{self, Debug};
 
 /// The number of characters that a report shows of a value, on each side of the first difference. Reports
@@ -229,11 +229,15 @@ impl Difference {
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let pairs = self.found.chars().zip(self.expected.chars());
+        // Otherwise, the first difference between two hash maps would be their order.
+        let found = sort_maps_and_sets(&self.found);
+        let expected = sort_maps_and_sets(&self.expected);
+
+        let pairs = found.chars().zip(expected.chars());
         let common = pairs.take_while(|(found, expected)| found == expected).count();
 
-        writeln!(f, "found:    {}", excerpt(&self.found, common))?;
-        write!(f, "expected: {}", excerpt(&self.expected, common))
+        writeln!(f, "found:    {}", excerpt(&found, common))?;
+        write!(f, "expected: {}", excerpt(&expected, common))
     }
 }
 
@@ -315,5 +319,18 @@ mod tests {
         assert!(is_linearizable([(0..1, read('c', 2)), (2..3, read('b', 3))]));
         assert!(!is_linearizable([(0..1, read('c', 2)), (2..3, read('b', 2))]));
         assert!(!is_linearizable([(0..1, read('c', 1))]));
+    }
+
+    #[test]
+    fn maps_are_shown_where_their_contents_differ() {
+        let padding = "x".repeat(2 * CONTEXT_CHARS);
+        let difference = Difference {
+            found: format!("State {{ map: {{1: {padding}, 2: {padding}, 3: old}}, count: 3 }}"),
+            expected: format!("State {{ map: {{2: {padding}, 3: new, 1: {padding}}}, count: 3 }}"),
+        };
+
+        let text = difference.to_string();
+        assert!(text.contains("3: old}, count: 3 }"), "{text}");
+        assert!(text.contains("3: new}, count: 3 }"), "{text}");
     }
 }
