@@ -81,4 +81,10 @@ mod tests {
         super::register_systems();
         schism_commands::help::assert_examples_parse::<super::Command>();
     }
+
+    #[test]
+    fn help_has_common_commands_and_options_first() {
+        super::register_systems();
+        schism_commands::help::assert_help_is_arranged::<super::Command>();
+    }
 }

@@ -103,7 +103,6 @@ NO_COLOR to disable colour.";
 
 #[derive(Subcommand)]
 enum Command<M: CliExtension> {
-    // The help lists the subcommands in this order.
     /// List the scenarios and systems, or describe one scenario.
     #[command(after_help = example("list split-brain"))]
     List(list::ListArgs),
@@ -119,11 +118,14 @@ enum Command<M: CliExtension> {
     /// Write the slides of a class that compares Raft and dual-primary.
     #[command(after_help = example("present --html class.html"))]
     Present(present::PresentArgs),
-    /// Run one system with many seeds in parallel; `fuzz` is short for a sweep of `service`.
+    /// Run one system with many seeds in parallel.
     #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
     Sweep(ArgsOrSubcommand<sweep::SweepArgs, SweepSubcommand>),
+    /// Search for failures of one system, with clusters and faults that are fitted to it.
+    ///
     /// Short for `sweep service --sim fast --time-limit 5m`. With --seeds, there is no time limit by default.
-    #[command(hide = true, mut_arg("scenario", |scenario| scenario.required(false).default_value("service")))]
+    #[command(after_help = example("fuzz --system dual-primary --until-failure"))]
+    #[command(mut_arg("scenario", |scenario| scenario.required(false).default_value("service")))]
     Fuzz(Box<sweep::SweepArgs>),
     /// Run the seeds requested on standard input (used internally by sweep).
     #[command(hide = true)]
@@ -139,14 +141,13 @@ enum Command<M: CliExtension> {
 }
 
 /// Global output options.
-// Without a display order, their place in the help would depend on the number of subcommands.
 #[derive(Args, Clone, Copy)]
 struct OutputArgs {
     /// Output format.
-    #[arg(long, global = true, display_order = 100, value_enum, default_value_t = OutputFormat::Text)]
+    #[arg(long, global = true, help_heading = help::GLOBAL_HEADING, value_enum, default_value_t = OutputFormat::Text)]
     format: OutputFormat,
     /// Print only ASCII, regardless of the locale.
-    #[arg(long, global = true, display_order = 101)]
+    #[arg(long, global = true, help_heading = help::GLOBAL_HEADING)]
     ascii: bool,
 }
 
@@ -407,7 +408,7 @@ fn report_parse_error(error: &clap::Error) -> CommandStatus {
 }
 
 fn run_command_line<M: CliExtension>(parser: clap::Command) -> ExitCode {
-    let cli = match parse_command_line::<M>(parser) {
+    let cli = match parse_command_line::<M>(help::arrange(parser)) {
         Ok(cli) => cli,
         Err(error) => return report_parse_error(&error).into(),
     };
