@@ -125,6 +125,7 @@ impl TableArgs {
             }
         }
 
+        schism_core::progress::start_reporting();
         let mut table = ComparisonTable::new(spec, &systems, &scenarios, seeds.count());
         self.run_cells(&mut table, &systems, &scenarios, seeds, terminal)?;
 

@@ -27,7 +27,7 @@ struct CandidateRunner<'a> {
 impl Runner for CandidateRunner<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
         let name = self.driver.settings().libtest_name();
-        self.driver.progress.record_shrink_run(&name);
+        self.driver.progress.record_run(&format!("{name} failed; minimizing"));
         self.driver.run(spec, capture)
     }
 }

@@ -11,13 +11,20 @@ use std::sync::Mutex;
 const MAX_WIDTH: usize = 70;
 
 /// The progress line of a test.
-#[derive(Default)]
 pub(super) struct ProgressLine {
-    /// The number of shrink candidates run so far.
-    shrink_runs: Mutex<u64>,
+    /// The number of runs of a search or of the shrinker so far.
+    runs: Mutex<u64>,
 }
 
 impl ProgressLine {
+    /// Creates an empty line. On a terminal, slow measurements are also reported from now on.
+    pub(crate) fn start() -> ProgressLine {
+        if std::io::stderr().is_terminal() {
+            schism_core::progress::start_reporting();
+        }
+        ProgressLine { runs: Mutex::new(0) }
+    }
+
     /// Replaces the progress line with `text`.
     pub(crate) fn show(&self, text: &str) {
         let mut stderr = std::io::stderr().lock();
@@ -28,11 +35,11 @@ impl ProgressLine {
         }
     }
 
-    /// Counts a shrink candidate and updates the line.
-    pub(crate) fn record_shrink_run(&self, test: &str) {
-        let mut runs = lock(&self.shrink_runs);
+    /// Counts a run of `activity` and updates the line.
+    pub(crate) fn record_run(&self, activity: &str) {
+        let mut runs = lock(&self.runs);
         *runs += 1;
-        self.show(&format!("{test} failed; minimizing ({runs} runs)"));
+        self.show(&format!("{activity} ({runs} runs)"));
     }
 }
 

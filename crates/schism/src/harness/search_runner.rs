@@ -40,6 +40,7 @@ impl SearchRunner<'_> {
 
 impl Runner for SearchRunner<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
+        self.0.progress.record_run(self.0.settings().location.function);
         self.0.run(spec, capture)
     }
 }

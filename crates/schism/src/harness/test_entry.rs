@@ -111,7 +111,7 @@ impl TestSettings {
             let driver = TestDriver {
                 runner,
                 input,
-                progress: ProgressLine::default(),
+                progress: ProgressLine::start(),
             };
             driver.run_test(search)
         });
