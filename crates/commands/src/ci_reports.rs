@@ -298,8 +298,7 @@ mod tests {
         clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))), || None);
         assert_eq!(
             render_markdown(&clean),
-            "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\
-             * unavailable despite a connected majority: 0\n* inconclusive: 0\n\n"
+            "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n\n"
         );
     }
 

@@ -1,6 +1,5 @@
 //! Collects the results of a sweep's seeds, whether they have just run or come from a log.
 
-use super::exit_status::CommandStatus;
 use super::fault_args::FaultArgs;
 use super::recording_files::format_run_command;
 use super::seed_runner::RunComparison;
@@ -8,7 +7,7 @@ use crate::report::{Report, TextBuilder};
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
 use schism_core::host::program_output::wording;
-use schism_core::run::{RunOutcome, Verdict};
+use schism_core::run::RunOutcome;
 use schism_core::sweep::{SeedClass, SeedReport};
 use schism_viewer::shell_quote;
 use serde::Serialize;
@@ -217,20 +216,5 @@ impl SeedResults {
         self.failures
             .iter()
             .filter(|failure| !self.summary.tally.tolerates(failure.report.class))
-    }
-
-    /// Returns the exit status of the sweep. A harness error takes precedence, because it makes all other results
-    /// unreliable. A seed without a verdict does not, but prevents a pass. A sweep that
-    /// was stopped before its last seed does not pass.
-    pub(crate) fn status(&self) -> CommandStatus {
-        if self.summary.harness_errors() > 0 {
-            return CommandStatus::Harness;
-        }
-
-        match self.summary.tally.verdict() {
-            Verdict::Inconclusive if self.summary.tally.no_verdict > 0 => CommandStatus::Harness,
-            Verdict::Pass if self.summary.not_run > 0 => CommandStatus::Inconclusive,
-            verdict => verdict.into(),
-        }
     }
 }

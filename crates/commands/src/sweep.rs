@@ -342,7 +342,7 @@ impl SweepState<'_> {
         terminal.print_report(summary);
         sweep.reports.write(&results, &mut write_errors, terminal)?;
 
-        let status = write_errors.final_status(results.status());
+        let status = write_errors.final_status(results.summary.status());
         // An incomplete log is a harness error, but that must not hide a violation.
         if !is_log_complete && status != CommandStatus::Violation {
             return Ok(CommandStatus::Harness);

@@ -94,7 +94,7 @@ impl MergeArgs {
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&results.summary);
         self.reports.write(&results, &mut write_errors, terminal)?;
-        Ok(write_errors.final_status(results.status()))
+        Ok(write_errors.final_status(results.summary.status()))
     }
 }
 

@@ -34,16 +34,13 @@ const STORE_SITUATIONS: [Situation; 6] = [
 ];
 
 /// The situations that the summary counts.
-const SUMMARY_SITUATIONS: [(Situation, &str); 6] = [
-    (Situation::Point(CoveragePoint::LeaderCrashed), "leader crash"),
-    (Situation::Point(CoveragePoint::EntriesTruncated), "truncation"),
-    (
-        Situation::Point(CoveragePoint::SnapshotInstalled),
-        "snapshot installation",
-    ),
-    (Situation::Point(CoveragePoint::MembersChanged), "membership change"),
-    (Situation::LeadershipTransferRequested, "leadership transfer"),
-    (Situation::NodeWithNewDiskRejoined, "new disk"),
+const SUMMARY_SITUATIONS: [Situation; 6] = [
+    Situation::Point(CoveragePoint::LeaderCrashed),
+    Situation::Point(CoveragePoint::EntriesTruncated),
+    Situation::Point(CoveragePoint::SnapshotInstalled),
+    Situation::Point(CoveragePoint::MembersChanged),
+    Situation::LeadershipTransferRequested,
+    Situation::NodeWithNewDiskRejoined,
 ];
 
 const LINE_WIDTH: usize = 100;
@@ -107,12 +104,19 @@ fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
 }
 
 fn summarize(test: &str, coverage: &Coverage, schedules: usize, excluded: &[FaultKindId]) -> String {
-    let covered = SUMMARY_SITUATIONS.map(|(situation, label)| format!("{label} ({})", coverage.count(situation)));
-    let mut summary = format!(
-        "{test}: {} generated cases and {schedules} enumerated schedules passed. Covered: {}.",
-        coverage.cases(),
-        covered.join(", ")
-    );
+    let cases = coverage.cases();
+    let mut summary = format!("{test}: {cases} generated cases and {schedules} enumerated schedules passed.");
+
+    let mut covered = Vec::new();
+    for situation in SUMMARY_SITUATIONS {
+        let count = coverage.count(situation);
+        if count > 0 {
+            covered.push(format!("{} ({count})", situation.label()));
+        }
+    }
+    if !covered.is_empty() {
+        summary += &format!(" Covered: {}.", covered.join(", "));
+    }
 
     let unreached = coverage.unreached();
     if !unreached.is_empty() {

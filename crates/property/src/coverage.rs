@@ -62,10 +62,10 @@ impl Coverage {
         row.map_or(0, |row| row.cases)
     }
 
-    /// Returns the names of the situations that no case reached. A small test need not reach the rarest ones.
-    pub fn unreached(&self) -> Vec<&'static str> {
+    /// Returns the labels of the situations that no case reached. A small test need not reach the rarest ones.
+    pub fn unreached(&self) -> Vec<String> {
         let rows = self.rows.iter().filter(|row| row.cases == 0);
-        rows.map(|row| row.situation.name()).collect()
+        rows.map(|row| row.situation.label()).collect()
     }
 
     /// Checks that enough cases reached each situation.
@@ -180,5 +180,11 @@ mod tests {
         assert_eq!(rare, ["leadership_transfer_requested"]);
 
         without_transfers(&[FaultKindId::LeadershipTransfer]).check().unwrap();
+    }
+
+    #[test]
+    fn unreached_situations_are_described_in_words() {
+        assert_eq!(without_transfers(&[]).unreached(), ["leadership transfer"]);
+        assert!(!Coverage::new(&[]).unreached().concat().contains('_'));
     }
 }

@@ -54,6 +54,7 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
 
     // The scenario puts 7 at 0.5 s. Its put of 8 at 1.5 s is refused until n1 has restarted.
     let expected = [
+        "the time stays at 0 until the warm-up has ended",
         "<- n1: done 0.000 s warm-up",
         "0.500 s client 0 #1 put k1=7 -> n1",
         "n1 | stored /k1 7",

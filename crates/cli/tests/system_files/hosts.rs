@@ -51,7 +51,12 @@ fn crash(node: &str) -> String {
 #[test]
 fn gateways_do_not_complete_a_majority() {
     let dir = project(&["n2", "n3"].map(crash));
-    assert_prints(&dir, RUN, exit::OK, "no majority stayed connected");
+    assert_prints(
+        &dir,
+        RUN,
+        exit::OK,
+        "no majority stayed connected for more than 2.000 s",
+    );
 
     edit(&dir, "system.toml", "stateless_nodes = [4, 5]", "");
     assert_prints(&dir, RUN, exit::VIOLATION, "list any gateway in `stateless_nodes`");
@@ -111,6 +116,22 @@ fn scenario_must_have_the_stateless_nodes() {
     let dir = project(&[crash("n2")]);
     edit(&dir, "scenario.toml", "nodes = 5", "nodes = 3");
     assert_prints(&dir, RUN, exit::BAD_INPUT, "at least 5 nodes");
+}
+
+#[test]
+fn enumeration_keeps_members_and_stateless_nodes_apart() {
+    let dir = project(&[crash("n2")]);
+    // Each node gets a site of its own, and this store is too slow for the default latency between sites.
+    edit(&dir, "scenario.toml", "faults =", "latency.wan_ms = 1\nfaults =");
+
+    let enumerate = format!("{RUN} --seed 1 --enumerate nodes=5,phases=1,links=partitions");
+    assert_prints(&dir, &enumerate, exit::OK, "1 partition");
+    assert_prints(
+        &dir,
+        &format!("{enumerate},symmetric"),
+        exit::BAD_INPUT,
+        "not interchangeable",
+    );
 }
 
 #[test]

@@ -87,7 +87,12 @@ fn promise_of_failover_must_be_exercised() {
         exit::INCONCLUSIVE,
         "no seed exercised connected_majority",
     );
-    assert_prints(&dir, "fuzz --system raft --seeds 1..2", exit::OK, "inconclusive: 0");
+    assert_prints(
+        &dir,
+        "fuzz --system raft --seeds 1..2",
+        exit::OK,
+        "1 seed on fast: pass",
+    );
 }
 
 #[test]

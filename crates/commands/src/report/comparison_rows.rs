@@ -1,5 +1,6 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
+use super::run_outcome::has_roles;
 use schism_core::check::leader_tenures::{acks_during_overlaps, overlaps};
 use schism_core::check::{CheckName, format_seconds};
 use schism_core::compare::unmet_expectations;
@@ -128,9 +129,13 @@ impl Table<'_> {
         self.lines.extend(format_rows(&columns, [row], self.style));
     }
 
-    /// Adds a row that only a key-value store has.
+    /// Adds a row that only a key-value store has, unless no system is one.
     fn add_store_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
         let is_store = |run: &CompletedRun| run.outcome.properties.0.contains_key(&CheckName::SplitBrain);
+        if !self.runs.iter().any(is_store) {
+            return;
+        }
+
         self.add_row(label, |run| {
             if is_store(run) {
                 cell(run)
@@ -222,9 +227,11 @@ impl Table<'_> {
             property_cell(run, CheckName::Convergence)
         });
 
-        self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
-        self.add_row("two nodes claiming to lead", leader_overlap_cell);
-        self.add_row("  requests served by them", overlap_acks_cell);
+        if self.runs.iter().any(has_roles) {
+            self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
+            self.add_row("two nodes claiming to lead", leader_overlap_cell);
+            self.add_row("  requests served by them", overlap_acks_cell);
+        }
 
         let trace = &self.runs[0].trace;
         for node in trace.node_ids().map(|node| trace.name(node)) {

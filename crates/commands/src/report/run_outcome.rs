@@ -13,10 +13,12 @@ use schism_core::report::failure::{
 use schism_core::report::text::TextBuilder;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
+use schism_core::sweep::group_by_reason;
 use schism_core::trace::EventKind;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
+use std::fmt::Display;
 use std::time::Duration;
 
 /// The report of one run. Its JSON form is the run's [`RunOutcome`].
@@ -73,18 +75,32 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     write_availability(run, text);
     write_requests(run, text);
 
-    let mut events = run.trace.events.iter();
-    let has_roles = events.any(|event| matches!(event.kind, EventKind::Role { .. }));
-    if has_roles {
+    if has_roles(run) {
         write_metric(text, "leaders", describe_leaders(run));
     }
-    write_metric(text, "messages", format_message_counters(&outcome.counters));
-    write_metric(text, "faults", format_fault_counters(&outcome.counters));
-    for exit in run.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
-        write_metric(text, "exit", summarize_exit(exit));
-    }
+    write_rows(text, "messages", format_message_counters(&outcome.counters));
+    write_rows(text, "faults", format_fault_counters(&outcome.counters));
+    write_rows(
+        text,
+        "exit",
+        run.exits.iter().take(MAX_CERTIFICATES_SHOWN).map(summarize_exit),
+    );
 
     write_coverage(outcome, text);
+}
+
+/// Appends a row for each value. Only the first has the name.
+fn write_rows(text: &mut TextBuilder, name: &str, values: impl IntoIterator<Item = String>) {
+    for (index, value) in values.into_iter().enumerate() {
+        let label = if index == 0 { name } else { "" };
+        write_metric(text, label, value);
+    }
+}
+
+/// Returns `true` if a node has reported a role. Otherwise, the run has no leaders to count.
+pub(super) fn has_roles(run: &CompletedRun) -> bool {
+    let mut events = run.trace.events.iter();
+    events.any(|event| matches!(event.kind, EventKind::Role { .. }))
 }
 
 /// Appends the properties by status, and the features and faults that a passing run has not tested.
@@ -97,20 +113,19 @@ fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
     }
 
     if outcome.verdict == Verdict::Pass {
-        for (feature, reason) in &outcome.untested_features {
-            write_metric(
-                text,
-                "not tested",
-                escape_control_chars(&format!("{feature}: {reason}")),
-            );
-        }
-        for (kind, reason) in &outcome.untested_faults {
-            write_metric(text, "not tested", format!("{kind}: {}", escape_control_chars(reason)));
+        let features = group_by_reason(&outcome.untested_features);
+        let faults = group_by_reason(&outcome.untested_faults);
+        for line in features.iter().chain(&faults) {
+            write_metric(text, "not tested", escape_control_chars(line));
         }
     }
 }
 
 fn write_availability(run: &CompletedRun, text: &mut TextBuilder) {
+    if run.outcome.operation_counts("run").offered == 0 {
+        return;
+    }
+
     let period = main_period(run);
     write_metric(text, "availability", describe_period(run, period));
     for entry in availability::sites(run, period) {
@@ -124,24 +139,23 @@ fn write_requests(run: &CompletedRun, text: &mut TextBuilder) {
     let outcome = &run.outcome;
     write_metric(text, "requests", describe_requests(run));
 
-    let nodes: Vec<String> = outcome
+    let served = outcome
         .acks_by_node
         .iter()
-        .map(|(node, acks)| format!("{acks} by {node}"))
-        .collect();
-    write_metric(text, "served", nodes.join(", "));
+        .map(|(node, acks)| (*acks, format!("by {node}")));
+    write_rows(text, "served", format_counts(served));
 
     let checks_lost_writes = outcome.properties.0.contains_key(&CheckName::LostWrite);
     if checks_lost_writes {
-        let writes = format!(
-            "{} acknowledged but lost, {} conflicting",
-            outcome.lost_acked_writes, outcome.conflicting_acks
-        );
-        write_metric(text, "writes", writes);
+        let anomalies = [
+            (outcome.lost_acked_writes, "acknowledged but lost"),
+            (outcome.conflicting_acks, "conflicting"),
+        ];
+        write_rows(text, "writes", format_counts(anomalies));
     }
-    for outage in longest_outages(&outcome.outages) {
-        write_metric(text, "write stall", describe_outage(outage));
-    }
+
+    let outages = longest_outages(&outcome.outages);
+    write_rows(text, "write stall", outages.into_iter().map(describe_outage));
 }
 
 fn write_coverage(outcome: &RunOutcome, text: &mut TextBuilder) {
@@ -200,7 +214,11 @@ fn describe_requests(run: &CompletedRun) -> String {
     }
 
     let deadline = availability::deadline(run);
-    format!("{offered} in all: {served_in_time} served within {deadline}, {late} late, {unserved} never")
+    let in_time = format!("{offered} in all: {served_in_time} served within {deadline}");
+    match format_counts([(late, "late"), (unserved, "never")]) {
+        Some(others) => format!("{in_time}, {others}"),
+        None => in_time,
+    }
 }
 
 fn describe_leaders(run: &CompletedRun) -> String {
@@ -218,30 +236,51 @@ fn describe_leaders(run: &CompletedRun) -> String {
     text
 }
 
-/// Formats the message counters of a run or sweep.
-pub(super) fn format_message_counters(counters: &RunCounters) -> String {
-    if counters.segments_sent == counters.messages_sent && counters.messages_sent > 0 {
-        return format!(
-            "{} TCP segments, which faults delay until they are retransmitted",
-            counters.segments_sent
-        );
-    }
-    format!(
-        "{} sent, {} dropped, {} reordered, {} duplicated",
-        counters.messages_sent, counters.messages_dropped, counters.messages_reordered, counters.messages_duplicated
-    )
+/// Lists the counts other than zero, each followed by its label. Returns `None` if all are zero.
+pub(super) fn format_counts(counts: impl IntoIterator<Item = (u64, impl Display)>) -> Option<String> {
+    let nonzero = counts.into_iter().filter(|(count, _)| *count > 0);
+    let items: Vec<String> = nonzero.map(|(count, label)| format!("{count} {label}")).collect();
+    (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// Formats the fault counters of a run or sweep.
-pub(super) fn format_fault_counters(counters: &RunCounters) -> String {
-    format!(
-        "{} ({} one-way), {}, {}, {}",
-        pluralize(counters.partitions, "partition"),
-        counters.one_way_partitions,
-        pluralize(counters.crashes, "crash"),
-        pluralize(counters.pauses, "pause"),
-        pluralize(counters.power_losses, "power loss")
-    )
+/// Formats the message counters of a run or sweep. Returns `None` if all are zero.
+pub(super) fn format_message_counters(counters: &RunCounters) -> Option<String> {
+    if counters.segments_sent == counters.messages_sent && counters.messages_sent > 0 {
+        let segments = counters.segments_sent;
+        return Some(format!(
+            "{segments} TCP segments, which faults delay until they are retransmitted"
+        ));
+    }
+
+    format_counts([
+        (counters.messages_sent, "sent"),
+        (counters.messages_dropped, "dropped"),
+        (counters.messages_reordered, "reordered"),
+        (counters.messages_duplicated, "duplicated"),
+    ])
+}
+
+/// Formats the fault counters of a run or sweep. Returns `None` if all are zero.
+pub(super) fn format_fault_counters(counters: &RunCounters) -> Option<String> {
+    let mut items = Vec::new();
+    if counters.partitions > 0 {
+        let mut partitions = pluralize(counters.partitions, "partition");
+        if counters.one_way_partitions > 0 {
+            partitions += &format!(" ({} one-way)", counters.one_way_partitions);
+        }
+        items.push(partitions);
+    }
+
+    for (count, noun) in [
+        (counters.crashes, "crash"),
+        (counters.pauses, "pause"),
+        (counters.power_losses, "power loss"),
+    ] {
+        if count > 0 {
+            items.push(pluralize(count, noun));
+        }
+    }
+    (!items.is_empty()).then(|| items.join(", "))
 }
 
 #[cfg(test)]
@@ -257,5 +296,18 @@ mod tests {
         assert!(text.contains(&run.outcome.digest.to_string()), "{text}");
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/outcome.txt"]);
+    }
+
+    #[test]
+    fn rows_of_zeros_are_omitted() {
+        let mut run = crate::test_fixtures::failing_run();
+        run.outcome.counters = RunCounters::default();
+        run.outcome.lost_acked_writes = 0;
+        run.outcome.conflicting_acks = 0;
+
+        let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
+        for row in ["messages", "faults", "writes"] {
+            assert!(!text.contains(&format!("\n  {row} ")), "{text}");
+        }
     }
 }

@@ -60,7 +60,9 @@ impl ShrinkReport<'_> {
     fn write_sizes(&self, text: &mut TextBuilder) {
         text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
         for Count { name, before, after } in self.counts() {
-            text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
+            if before > 0 || after > 0 {
+                text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
+            }
         }
 
         let before_s = self.shrunk.before.duration_ms as f64 / 1000.0;

@@ -1,7 +1,8 @@
 //! Formats the measurements before a sweep, and its summary, as text.
 
 use super::report_trait::Report;
-use super::run_outcome::{format_fault_counters, format_message_counters};
+use super::run_outcome::{format_counts, format_fault_counters, format_message_counters};
+use crate::CommandStatus;
 use crate::sweep_results::{EnumerationProgress, SweepSummary, SymptomGroup};
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::text::{TextBuilder, simulator_suffix};
@@ -31,15 +32,33 @@ impl VerdictLine {
     }
 }
 
-/// Returns one line per kind of result. Safety, liveness and availability are reported separately.
+/// Returns the verdict on the whole sweep, which corresponds to its exit code.
+fn overall_verdict(summary: &SweepSummary) -> VerdictLine {
+    let expects_violation = summary.tally.rule.expects_violation;
+    let (text, highlight) = match summary.status() {
+        CommandStatus::Expected if expects_violation => ("violation, as expected", Highlight::Good),
+        CommandStatus::Expected => ("pass", Highlight::Good),
+        CommandStatus::Violation if expects_violation => ("not as expected", Highlight::Bad),
+        CommandStatus::Violation => ("violation", Highlight::Bad),
+        CommandStatus::Inconclusive => ("inconclusive", Highlight::Warn),
+        _ => ("no verdict", Highlight::Bad),
+    };
+    VerdictLine::new(text.to_owned(), highlight)
+}
+
+/// Returns a line on safety, and one for each other kind of result that some seed has.
 pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
     let tally = &summary.tally;
-    let mut lines = vec![
-        VerdictLine::count("safety violations", summary.safety_violations),
-        VerdictLine::count("liveness violations", summary.liveness_failures),
-        unavailable_line(summary),
-        inconclusive_line(&summary.tally),
-    ];
+    let mut lines = vec![VerdictLine::count("safety violations", summary.safety_violations)];
+    if summary.liveness_failures > 0 {
+        lines.push(VerdictLine::count("liveness violations", summary.liveness_failures));
+    }
+    if summary.unavailable > 0 {
+        lines.push(unavailable_line(summary));
+    }
+    if tally.inconclusive > 0 {
+        lines.push(inconclusive_line(tally));
+    }
 
     // A declared limitation is mentioned only if some seed ran into it.
     let has_declared_unavailable = summary.unavailable > 0 && tally.max_unavailable() > 0;
@@ -74,9 +93,6 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
 
 fn unavailable_line(summary: &SweepSummary) -> VerdictLine {
     let mut line = VerdictLine::count("unavailable despite a connected majority", summary.unavailable);
-    if summary.unavailable == 0 {
-        return line;
-    }
 
     let tolerated = summary.tally.max_unavailable();
     if tolerated > 0 {
@@ -91,7 +107,7 @@ fn unavailable_line(summary: &SweepSummary) -> VerdictLine {
 fn inconclusive_line(tally: &SeedTally) -> VerdictLine {
     let mut line = VerdictLine::count("inconclusive", tally.inconclusive);
     line.text += &tally.explain_inconclusive();
-    if tally.inconclusive > 0 && tally.tolerates(SeedClass::Inconclusive) {
+    if tally.tolerates(SeedClass::Inconclusive) {
         line.highlight = Highlight::Warn;
     }
     line
@@ -99,8 +115,10 @@ fn inconclusive_line(tally: &SeedTally) -> VerdictLine {
 
 fn describe_harness_errors(summary: &SweepSummary) -> Vec<String> {
     let mut errors = Vec::new();
-    if summary.panics + summary.hangs > 0 {
+    if summary.panics > 0 {
         errors.push(pluralize(summary.panics, "panic"));
+    }
+    if summary.hangs > 0 {
         errors.push(pluralize(summary.hangs, "hang"));
     }
     if summary.worker_crashes > 0 {
@@ -131,10 +149,10 @@ impl Report for SweepSummary {
     fn write_text(&self, text: &mut TextBuilder) {
         let seeds = pluralize(self.tally.seeds, "seed");
         let simulator = simulator_suffix(self.sim);
-        text.paragraph(
-            None,
-            format!("{} under {}, {seeds}{simulator}", self.scenario, self.system),
-        );
+        let title = format!("{} under {}, {seeds}{simulator}: ", self.scenario, self.system);
+        let verdict = overall_verdict(self);
+        text.prefixed_paragraph(verdict.highlight, &title, verdict.text, 2);
+
         if let Some(progress) = &self.enumeration {
             write_enumeration(text, progress);
         }
@@ -162,33 +180,55 @@ fn write_metric(text: &mut TextBuilder, name: &str, value: impl AsRef<str>) {
 }
 
 fn write_totals(text: &mut TextBuilder, summary: &SweepSummary) {
-    let operations = format!(
-        "{}: {} acknowledged, {} failed, {} unknown, {} conflicting, {} lost",
-        summary.operations,
-        summary.acked,
-        summary.failed,
-        summary.unknown,
-        summary.conflicting_acks,
-        summary.lost_acked_writes
-    );
-    write_metric(text, "operations", operations);
-    write_metric(text, "messages", format_message_counters(&summary.counters));
-
-    // A system that reports no roles has no changes to count.
-    let mut faults = format_fault_counters(&summary.counters);
-    if summary.leader_changes > 0 {
-        faults += &format!("; {}", pluralize(summary.leader_changes, "leader change"));
+    let results = format_counts([
+        (summary.acked, "acknowledged"),
+        (summary.failed, "failed"),
+        (summary.unknown, "unknown"),
+        (summary.conflicting_acks, "conflicting"),
+        (summary.lost_acked_writes, "lost"),
+    ]);
+    if let Some(results) = results {
+        write_metric(text, "operations", format!("{}: {results}", summary.operations));
     }
-    write_metric(text, "faults", faults);
+
+    if let Some(messages) = format_message_counters(&summary.counters) {
+        write_metric(text, "messages", messages);
+    }
+    if let Some(faults) = format_fault_counters(&summary.counters) {
+        write_metric(text, "faults", faults);
+    }
+    if summary.leader_changes > 0 {
+        write_metric(text, "leaders", pluralize(summary.leader_changes, "change"));
+    }
+}
+
+/// Returns `true` if the sweep has found or looks for a violation. The lists of what it has not tested qualify a pass,
+/// and would only distract from that.
+fn is_about_violations(summary: &SweepSummary) -> bool {
+    summary.tally.verdict() == Verdict::Violation || summary.tally.rule.expects_violation
+}
+
+/// Lists the coverage points that some seeds have reached, and those that none has.
+fn write_coverage_points(text: &mut TextBuilder, summary: &SweepSummary) {
+    let mut covered = Vec::new();
+    let mut uncovered = Vec::new();
+    for (point, seeds) in &summary.coverage {
+        if *seeds > 0 {
+            covered.push(format!("{} {seeds}", point.label()));
+        } else {
+            uncovered.push(point.label());
+        }
+    }
+
+    write_metric(text, "covered", format_list("(number of seeds) ", covered.into_iter()));
+    write_metric(text, "not covered", uncovered.join(", "));
 }
 
 /// Lists which coverage points, assertions, operator commands, pairs of faults and settings the seeds have reached.
 fn write_coverage(text: &mut TextBuilder, summary: &SweepSummary) {
-    let (covered, uncovered): (Vec<_>, Vec<_>) = summary.coverage.iter().partition(|(_, seeds)| **seeds > 0);
-    let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
-    let uncovered = uncovered.iter().map(|(point, _)| point.name().into());
-    write_metric(text, "covered", format_list("(number of seeds) ", covered));
-    write_metric(text, "not covered", format_list("", uncovered));
+    if !is_about_violations(summary) {
+        write_coverage_points(text, summary);
+    }
 
     for (message, count) in &summary.sometimes {
         if *count == 0 {
@@ -247,11 +287,11 @@ fn write_execution(text: &mut TextBuilder, summary: &SweepSummary) {
     // A merged log has no wall-clock time.
     if summary.wall_s > 0.0 {
         let speed = format!(
-            "{:.0} simulated s in {:.1} s, {:.0} seeds per minute ({} jobs, {})",
+            "{:.0} simulated s in {:.1} s, {:.0} seeds per minute ({}, {})",
             summary.simulated_since_resume_s(),
             summary.wall_s,
             summary.seeds_per_minute,
-            summary.jobs,
+            pluralize(summary.jobs as u64, "job"),
             summary.profile
         );
         write_metric(text, "speed", speed);
@@ -286,8 +326,7 @@ fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
     let not_checked = counts.map(|(check, seeds)| format!("{check} in {}", pluralize(*seeds, "seed")));
     write_metric(text, "not checked", format_list("", not_checked));
 
-    // The lists qualify a pass, and would only distract from a failure.
-    if summary.tally.verdict() == Verdict::Violation || summary.tally.rule.expects_violation {
+    if is_about_violations(summary) {
         return;
     }
     for checks in summary.tally.untested.describe_checks() {
@@ -335,5 +374,48 @@ fn format_list(prefix: &str, items: impl Iterator<Item = String>) -> String {
         String::new()
     } else {
         format!("{prefix}{}", items.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_core::scenario::CoveragePoint;
+    use schism_viewer::TerminalStyle;
+
+    fn passing_summary() -> SweepSummary {
+        let mut summary = SweepSummary {
+            scenario: "chaos".into(),
+            system: "store".into(),
+            ..SweepSummary::default()
+        };
+        summary.tally.seeds = 2;
+        summary
+    }
+
+    #[test]
+    fn first_line_has_the_verdict_of_the_exit_code() {
+        let text = |summary: &SweepSummary| summary.to_text(TerminalStyle::PLAIN);
+
+        let mut summary = passing_summary();
+        assert_eq!(
+            text(&summary),
+            "chaos under store, 2 seeds: pass\n  safety violations: 0\n"
+        );
+
+        summary.not_run = 1;
+        assert!(text(&summary).starts_with("chaos under store, 2 seeds: inconclusive\n"));
+
+        summary.hangs = 1;
+        assert!(text(&summary).starts_with("chaos under store, 2 seeds: no verdict\n"));
+    }
+
+    #[test]
+    fn uncovered_points_of_a_pass_are_described_in_words() {
+        let mut summary = passing_summary();
+        summary.coverage.insert(CoveragePoint::LeaderCrashed, 0);
+
+        let text = summary.to_text(TerminalStyle::PLAIN);
+        assert!(text.ends_with("not covered  leader crash\n"), "{text}");
     }
 }

@@ -1,6 +1,7 @@
 //! Aggregate statistics of a sweep.
 
 use super::log::{AbortedSeed, LogHeader};
+use crate::CommandStatus;
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::FaultKindId;
 use schism_core::run::{ErrorClass, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
@@ -284,6 +285,21 @@ impl SweepSummary {
     /// unreliable.
     pub(crate) fn harness_errors(&self) -> u64 {
         self.panics + self.hangs + self.worker_crashes + self.differing.len() as u64
+    }
+
+    /// Returns the exit status of the sweep. A harness error takes precedence, because it makes all other results
+    /// unreliable. A seed without a verdict does not, but prevents a pass. A sweep that
+    /// was stopped before its last seed does not pass.
+    pub(crate) fn status(&self) -> CommandStatus {
+        if self.harness_errors() > 0 {
+            return CommandStatus::Harness;
+        }
+
+        match self.tally.verdict() {
+            Verdict::Inconclusive if self.tally.no_verdict > 0 => CommandStatus::Harness,
+            Verdict::Pass if self.not_run > 0 => CommandStatus::Inconclusive,
+            verdict => verdict.into(),
+        }
     }
 
     /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that

@@ -70,11 +70,21 @@ impl Situation {
         Situation::iter().chain(points)
     }
 
-    /// Returns the name used in reports.
+    /// Returns the name used in the table of all situations.
     pub fn name(self) -> &'static str {
         match self {
             Situation::Point(point) => point.name(),
             other => other.into(),
+        }
+    }
+
+    /// Returns the phrase used in summaries.
+    pub fn label(self) -> String {
+        match self {
+            Situation::Point(point) => point.label().to_owned(),
+            Situation::LeadershipTransferRequested => "leadership transfer".to_owned(),
+            Situation::NodeWithNewDiskRejoined => "new disk".to_owned(),
+            other => other.name().replace('_', " "),
         }
     }
 

@@ -47,12 +47,9 @@ pub struct LogEntry {
 
 /// Returns the log of `run`, in order of time.
 pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
-    let mut log: Vec<LogEntry> = run
-        .trace
-        .events
-        .iter()
-        .filter_map(|event| describe(run, event))
-        .collect();
+    let mut log = Vec::new();
+    add_warm_up_note(run, &mut log);
+    log.extend(run.trace.events.iter().filter_map(|event| describe(run, event)));
     add_lost_data(run, &mut log);
     add_output(run, &mut log);
     add_attempts(run, &mut log);
@@ -64,6 +61,18 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
         (entry.time, is_initial_fault)
     });
     log
+}
+
+fn add_warm_up_note(run: &CompletedRun, log: &mut Vec<LogEntry>) {
+    if run.attempts.iter().any(is_warm_up) {
+        log.push(LogEntry {
+            time: ScenarioTime::ZERO,
+            kind: LogKind::Output,
+            host: None,
+            source: "schism".into(),
+            text: "the time stays at 0 until the warm-up has ended".into(),
+        });
+    }
 }
 
 fn add_lost_data(run: &CompletedRun, log: &mut Vec<LogEntry>) {

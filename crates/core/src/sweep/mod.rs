@@ -17,7 +17,7 @@ pub mod worker_process;
 
 pub use seed_report::{SeedClass, SeedReport};
 pub use tally::{REPLACEMENT_OFFSET, SeedTally, TallyRule};
-pub use untested::Untested;
+pub use untested::{Untested, group_by_reason};
 
 use crate::host::lock;
 use std::any::Any;

@@ -5,6 +5,7 @@ use crate::fault::kinds::FaultKindId;
 use crate::run::{PropertyStatus, RunOutcome};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 /// The checks that have had no evidence, and the kinds of fault that have not been exercised, in any run so far.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -72,30 +73,44 @@ impl Untested {
 
     /// Describes the checks without evidence. Those with the same reason share a line.
     pub fn describe_checks(&self) -> Vec<String> {
-        let mut by_reason: BTreeMap<&str, Vec<CheckName>> = BTreeMap::new();
-        for (check, reason) in self.checks.untested() {
-            by_reason.entry(reason).or_default().push(*check);
-        }
-        by_reason
-            .iter()
-            .map(|(reason, checks)| format!("{}: {reason}", CheckName::join(checks)))
-            .collect()
+        group_by_reason(self.checks.untested().map(|(check, reason)| (check.name(), reason)))
     }
 
-    /// Describes the features that the system lacked, one on each line.
+    /// Describes the features that the system lacked. Those with the same reason share a line.
     pub fn describe_features(&self) -> Vec<String> {
-        self.features
-            .untested()
-            .map(|(feature, reason)| format!("{feature}: {reason}"))
-            .collect()
+        group_by_reason(self.features.untested())
     }
 
-    /// Describes the kinds of fault that were never exercised, one on each line.
+    /// Describes the kinds of fault that were never exercised. Those with the same reason share a line.
     pub fn describe_faults(&self) -> Vec<String> {
-        self.faults
-            .untested()
-            .map(|(kind, reason)| format!("{kind}: {reason}"))
-            .collect()
+        group_by_reason(self.faults.untested())
+    }
+}
+
+/// Formats pairs of a name and a reason as one line for each reason, such as `bridge, flapping: nothing was sent`.
+pub fn group_by_reason(items: impl IntoIterator<Item = (impl Display, impl AsRef<str>)>) -> Vec<String> {
+    let mut names_by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, reason) in items {
+        let name = name.to_string();
+        let reason = format_after_name(&name, reason.as_ref());
+        names_by_reason.entry(reason).or_default().push(name);
+    }
+
+    names_by_reason
+        .iter()
+        .map(|(reason, names)| names.join(", ") + reason)
+        .collect()
+}
+
+/// Returns the text that follows `name` in its line. A reason is a sentence, which may itself begin with the name.
+fn format_after_name(name: &str, reason: &str) -> String {
+    let Some(predicate) = reason.strip_prefix(&format!("{name} ")) else {
+        return format!(": {reason}");
+    };
+
+    match predicate.strip_prefix("has no effect: ") {
+        Some(cause) => format!(": {cause}"),
+        None => format!(" {predicate}"),
     }
 }
 

@@ -6,6 +6,7 @@ use super::inconclusive::fault_status::FaultResult;
 use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
 use super::property_table::{PropertyStatus, PropertyTable};
 use crate::check::CheckName::{self, *};
+use crate::check::format_seconds;
 use crate::history::Operation;
 use crate::scenario::AckScope;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
@@ -365,10 +366,10 @@ impl TableBuilder<'_> {
             if recovery.majorities > 0 {
                 self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
             } else {
-                self.not_applicable(
-                    &[ConnectedMajority],
-                    "no majority stayed connected for long enough during faults; use a longer fault",
-                );
+                let limit = format_seconds(self.input.majority_limit());
+                let reason =
+                    format!("no majority stayed connected for more than {limit} during faults; use a longer fault");
+                self.not_applicable(&[ConnectedMajority], &reason);
             }
         }
 

@@ -164,15 +164,20 @@ impl CheckInput<'_> {
             .collect()
     }
 
+    /// Returns the time within which a connected majority must make progress.
+    pub(super) fn majority_limit(&self) -> Duration {
+        let election_timeout = self.properties.election_timeout;
+        let rounded_timeout = election_timeout.map(|timeout| Duration::from_millis(timeout.whole_millis()));
+        self.spec.settings.majority_limit(rounded_timeout)
+    }
+
     /// Checks that a connected majority makes progress, and returns the number of such majorities.
     fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
         if self.properties.availability != PromisedAvailability::WithMajority {
             return Ok(0);
         }
 
-        let election_timeout = self.properties.election_timeout;
-        let rounded_timeout = election_timeout.map(|timeout| Duration::from_millis(timeout.whole_millis()));
-        let limit = self.spec.settings.majority_limit(rounded_timeout);
+        let limit = self.majority_limit();
         let slack = self.negligible_delay();
         let trace = &self.output.trace;
 

@@ -54,7 +54,7 @@ fn pass_names_a_generated_kind_that_did_nothing() {
 
     assert_eq!(untested.len(), 1, "{untested:?}");
     assert!(
-        untested[&FaultKindId::SlowDisk].contains("no node stores data"),
+        untested[&FaultKindId::SlowDisk].contains("no node synced its host's disk"),
         "{untested:?}"
     );
 }
@@ -108,5 +108,23 @@ fn run_that_ends_early_tests_no_fault() {
         ..untested_outcome(1)
     });
 
-    assert_eq!(untested.describe_faults().len(), 2);
+    assert_eq!(untested.describe_faults(), ["crash, pause: seed 0"]);
+}
+
+#[test]
+fn kinds_with_one_reason_share_a_line_that_names_each_once() {
+    let faults = "faults = [
+        { fault = 'crash', target = 'n1', at_ms = 1000, for_ms = 1000 },
+        { fault = 'slow_disk', target = 'n2', extra_ms = 5, at_ms = 3000, for_ms = 100, origin = 'background' },
+        { fault = 'full_disk', target = 'n3', at_ms = 3000, for_ms = 100, origin = 'background' },
+    ]";
+    let mut untested = Untested::default();
+    untested.add(&passing_outcome(faults, RAFT_MEMORY));
+
+    let lines = untested.describe_faults();
+    assert_eq!(lines.len(), 1, "{lines:?}");
+    assert!(
+        lines[0].starts_with("slow_disk, full_disk: no node synced"),
+        "{lines:?}"
+    );
 }

@@ -170,6 +170,22 @@ impl ShrinkOracle for TwoChecksOracle {
 }
 
 #[test]
+fn cluster_with_stateless_nodes_keeps_its_size() {
+    let nodes_after_shrinking = |stateless_nodes: &[u16]| {
+        let mut recording = recorded(3);
+        recording.spec.settings.hosts.stateless_nodes = stateless_nodes.to_vec();
+
+        let oracle = FakeOracle(|spec: &RunSpec| !spec.faults.is_empty());
+        let shrunk = shrink(&recording, BROKEN, &oracle, &LIMITS).unwrap();
+        assert_eq!(shrunk.after.faults, 1);
+        shrunk.after.nodes
+    };
+
+    assert!(nodes_after_shrinking(&[]) < 5);
+    assert_eq!(nodes_after_shrinking(&[2]), 5);
+}
+
+#[test]
 fn most_specific_check_stays_the_most_specific() {
     let shrunk = shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap();
     assert_eq!(shrunk.after.faults, 1);

@@ -17,7 +17,6 @@ const LINE_WIDTH: usize = 100;
 /// A coverage point that is reported for any service.
 struct ReportedPoint {
     point: CoveragePoint,
-    label: &'static str,
     hint: Hint,
 }
 
@@ -42,38 +41,31 @@ impl Hint {
 const REPORTED_POINTS: [ReportedPoint; 7] = [
     ReportedPoint {
         point: CoveragePoint::LeaderReplaced,
-        label: "leader change",
         hint: Hint::DefaultScenario,
     },
     ReportedPoint {
         point: CoveragePoint::RequestToDeposedLeader,
-        label: "request to a deposed leader",
         hint: Hint::DefaultScenario,
     },
     ReportedPoint {
         point: CoveragePoint::CrashWithRequestInFlight,
-        label: "crash with a request in flight",
         hint: Hint::DefaultScenario,
     },
     ReportedPoint {
         point: CoveragePoint::ResponseAfterTimeout,
-        label: "response after client timeout",
         hint: Hint::DefaultScenario,
     },
     ReportedPoint {
         point: CoveragePoint::TwoLeadersAtOnce,
-        label: "two concurrent leaders",
         hint: Hint::RecordRole,
     },
     // Replication hides a power loss on a minority, even from a service that never syncs.
     ReportedPoint {
         point: CoveragePoint::PowerLostOnMajority,
-        label: "power loss on a majority",
         hint: Hint::DataDir,
     },
     ReportedPoint {
         point: CoveragePoint::ClockWrongOnLeader,
-        label: "leader clock skew",
         hint: Hint::DefaultScenario,
     },
 ];
@@ -152,7 +144,7 @@ impl CoverageSummary {
         for reported in &REPORTED_POINTS {
             match self.covered.get(&reported.point) {
                 None | Some(0) => uncovered.push(reported),
-                Some(count) => covered.push(format!("{} ({count})", reported.label)),
+                Some(count) => covered.push(format!("{} ({count})", reported.point.label())),
             }
         }
 
@@ -180,7 +172,7 @@ impl CoverageSummary {
     fn describe_uncovered(&self, points: &[&ReportedPoint], scenario: &str) -> String {
         let mut groups = Vec::new();
         for group in points.chunk_by(|left, right| left.hint == right.hint) {
-            let labels: Vec<&str> = group.iter().map(|point| point.label).collect();
+            let labels: Vec<&str> = group.iter().map(|reported| reported.point.label()).collect();
             let labels = labels.join(", ");
 
             let hint = group[0].hint;

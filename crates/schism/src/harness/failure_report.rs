@@ -214,3 +214,20 @@ pub(super) fn display_path(test: &TestSettings, path: &Path) -> String {
         .display()
         .to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_output_is_cut_off_only_beyond_its_limit() {
+        let with_output = |lines| format_evidence(&format!("n1 panicked{}", "\noutput".repeat(lines)));
+
+        let mut expected = vec!["  n1 panicked"];
+        expected.extend(["    output"; MAX_QUOTED_LINES]);
+        assert_eq!(with_output(MAX_QUOTED_LINES), expected);
+
+        expected.push("    ...");
+        assert_eq!(with_output(MAX_QUOTED_LINES + 1), expected);
+    }
+}

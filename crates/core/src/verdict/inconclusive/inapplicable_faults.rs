@@ -127,7 +127,8 @@ impl<'a> ObservedFeatures<'a> {
         Some(FaultStatus::Untested(cause, message))
     }
 
-    /// Returns the status of `fault` if it affects disks, and no node has used its disk.
+    /// Returns the status of `fault` if it affects disks, and the run shows no use of a disk. An unsynced write shows
+    /// only if it fails or is lost.
     fn missing_disk(&self, fault: &FaultKind) -> Option<FaultStatus> {
         // The trace does not show data that a program has not synced, such as writes to a mapped file.
         let discards_data = matches!(fault.id(), FaultKindId::PowerLoss | FaultKindId::Wipe);
@@ -147,7 +148,7 @@ impl<'a> ObservedFeatures<'a> {
             "its data directory, or Host::disk"
         };
         let message = format!(
-            "{} has no effect: no node stores data on its host's disk ({help})",
+            "{} has no effect: no node synced its host's disk ({help}), and no write failed or was lost",
             fault.name()
         );
         Some(FaultStatus::Untested(cause, message))
