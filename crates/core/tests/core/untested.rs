@@ -124,7 +124,7 @@ fn kinds_with_one_reason_share_a_line_that_names_each_once() {
     let lines = untested.describe_faults();
     assert_eq!(lines.len(), 1, "{lines:?}");
     assert!(
-        lines[0].starts_with("slow_disk, full_disk: no node synced"),
+        lines[0].starts_with("full_disk, slow_disk: no node synced"),
         "{lines:?}"
     );
 }
