@@ -384,11 +384,9 @@ mod tests {
     use schism_viewer::TerminalStyle;
 
     fn passing_summary() -> SweepSummary {
-        let mut summary = SweepSummary {
-            scenario: "chaos".into(),
-            system: "store".into(),
-            ..SweepSummary::default()
-        };
+        let mut summary = SweepSummary::default();
+        summary.scenario = "chaos".into();
+        summary.system = "store".into();
         summary.tally.seeds = 2;
         summary
     }
