@@ -3,7 +3,7 @@
 import { faultKindName, faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from "./run_config.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { RingTarget } from "#viewer/types/ring.d.ts" */
+/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
 /** @import { FaultCatalogueEntry, FaultFields, PlannedFault } from "./types/engine.d.ts" */
 /** @import { EditAction, RunConfig } from "./types/page.d.ts" */
 
@@ -13,7 +13,7 @@ const LEADER = "@leader";
  * Returns the faults that are active on a node or link at time `ms`, with their indexes in the configuration.
  * @param {RunConfig} config
  * @param {Run} run
- * @param {RingTarget} target
+ * @param {DiagramTarget} target
  * @param {number} ms
  */
 export function activeFaultsOn(config, run, { node, link }, ms) {
@@ -40,7 +40,7 @@ export function activeFaultsOn(config, run, { node, link }, ms) {
  * An action ends an active fault or injects a new one. `kinds` are the fault kinds from the engine's catalogue.
  * @param {RunConfig} config
  * @param {Run} run
- * @param {RingTarget} target
+ * @param {DiagramTarget} target
  * @param {number} ms
  * @param {FaultCatalogueEntry[]} kinds
  * @returns {EditAction[]}

@@ -1,9 +1,10 @@
 // The picture in the configuration form. It shows the faults at one time, and its nodes and links are buttons.
+
+import { ClusterView } from "#viewer/cluster_view.mjs";
 import { createElement } from "#viewer/elements.mjs";
-import { RingView } from "#viewer/ring_view.mjs";
 import { activeFaultsAt, faultKindName, sitesWithNodeNames } from "./run_config.mjs";
 
-/** @import { RingDiagram } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { PlannedFault } from "./types/engine.d.ts" */
 /** @import { RunConfig } from "./types/page.d.ts" */
 
@@ -16,7 +17,7 @@ function labelOf(fault) {
   return count === 1 ? faultKindName(fault) : `${faultKindName(fault)}, ${count} links`;
 }
 
-/** A ring diagram of a configuration, and a button for the links between each two sites. */
+/** A cluster diagram of a configuration, and a button for the links between each two sites. */
 export class FaultDiagram {
   /**
    * @param {HTMLElement} container
@@ -26,7 +27,7 @@ export class FaultDiagram {
     /** @type {string[]} The names of the nodes, by their ID in the diagram. */
     this.names = [];
     this.onLink = onLink;
-    this.view = new RingView({
+    this.view = new ClusterView({
       title: "Network",
       onSelect: ({ node, link }) => (link ? onLink(link.map((end) => this.names[end])) : onNode(this.names[node])),
     });
@@ -41,16 +42,16 @@ export class FaultDiagram {
   show(config, ms) {
     const sites = sitesWithNodeNames(config);
     this.names = sites.flatMap(({ names }) => names);
-    this.view.show(this.toRingDiagram(sites, activeFaultsAt(config, ms)));
+    this.view.show(this.toClusterDiagram(sites, activeFaultsAt(config, ms)));
     this.showSiteLinks(sites.map(({ name }) => name));
   }
 
   /**
    * @param {ReturnType<typeof sitesWithNodeNames>} sites
    * @param {ReturnType<typeof activeFaultsAt>} faults
-   * @returns {RingDiagram}
+   * @returns {ClusterDiagram}
    */
-  toRingDiagram(sites, faults) {
+  toClusterDiagram(sites, faults) {
     /** @param {string} name */
     const idOf = (name) => this.names.indexOf(name);
     /** @param {string} name */

@@ -1,9 +1,9 @@
 // The headline of a sale. It shows a prediction question before playback, the active faults during playback, and the
 // outcome at the end. All text is derived from the displayed runs, so it stays correct after a fork.
 import { networkClaims, renderClaim, stoppedNodeClaims } from "#viewer/captions.mjs";
+import { clusterAt, summarizeRuns, systemTitle } from "#viewer/cluster_scene.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { capitalizeSentence, formatList } from "#viewer/format.mjs";
-import { clusterAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
 
@@ -18,7 +18,7 @@ const canAsk = (runs, t) =>
   runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
 
 /**
- * The headline above the ring diagrams. If the scenario is not a sale, the headline shows its title until the end.
+ * The headline above the cluster diagrams. If the scenario is not a sale, the headline shows its title until the end.
  * `onGuess()` is called when the user makes a prediction.
  */
 export class Headline {

@@ -1,7 +1,7 @@
 // Draws the sites and nodes that a lesson's questions refer to.
-import { RingView } from "#viewer/ring_view.mjs";
+import { ClusterView } from "#viewer/cluster_view.mjs";
 
-/** @import { RingDiagram } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { NetworkDiagram } from "./types/engine.d.ts" */
 
 /**
@@ -9,17 +9,17 @@ import { RingView } from "#viewer/ring_view.mjs";
  * @param {NetworkDiagram} diagram
  */
 export function renderLessonDiagram(diagram) {
-  const view = new RingView({ title: diagram.title });
-  view.show(toRingDiagram(diagram));
+  const view = new ClusterView({ title: diagram.title });
+  view.show(toClusterDiagram(diagram));
   return view.element;
 }
 
 /**
  * Labels the nodes with their delay from the first site. Those without a delay are partitioned from it.
  * @param {NetworkDiagram} diagram
- * @returns {RingDiagram}
+ * @returns {ClusterDiagram}
  */
-function toRingDiagram(diagram) {
+function toClusterDiagram(diagram) {
   const names = diagram.sites.flatMap(({ nodes }) => nodes);
   const sites = diagram.sites.map((site, index) => {
     const detail = index > 0 && site.delay_ms !== null ? `${site.delay_ms} ms` : undefined;
@@ -28,7 +28,7 @@ function toRingDiagram(diagram) {
 
   const [first, ...others] = sites;
   const unreachable = others.filter(({ delay_ms }) => delay_ms === null).flatMap(({ nodes }) => nodes);
-  /** @type {RingDiagram["blockedLinks"]} */
+  /** @type {ClusterDiagram["blockedLinks"]} */
   const blockedLinks = [];
   for (const from of first.nodes) {
     for (const to of unreachable) blockedLinks.push([from.id, to.id], [to.id, from.id]);

@@ -1,10 +1,10 @@
 // A lesson's slides as pictures and HTML text, which a phone can show at a readable size, unlike a 16:9 frame.
 import { SlidePlayer } from "#slides/player.mjs";
+import { frameAt } from "#viewer/cluster_picture.mjs";
+import { ClusterView } from "#viewer/cluster_view.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { hasRaftState } from "#viewer/raft_steps.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
-import { frameAt } from "#viewer/ring_picture.mjs";
-import { RingView } from "#viewer/ring_view.mjs";
 
 /** @import { Slide } from "#slides/types.d.ts" */
 
@@ -19,15 +19,20 @@ export function createPictures(slides) {
   const element = buildElement("div", {
     class: "stage pictures",
     role: "region",
-    "aria-label": "Ring diagrams",
+    "aria-label": "Cluster diagrams",
     tabindex: 0,
   });
   // The form asks the questions, so each slide is one step.
   const player = new SlidePlayer(slides.map((slide) => /** @type {Slide} */ ({ ...slide, question: null })));
 
   const panels = [...new Set(slides.flatMap((slide) => slide.panels))].map((panel) => {
-    const view = new RingView({ title: panel.title });
-    const figure = buildElement("figure", { class: "ring" }, buildElement("figcaption", {}, panel.title), view.element);
+    const view = new ClusterView({ title: panel.title });
+    const figure = buildElement(
+      "figure",
+      { class: "cluster" },
+      buildElement("figcaption", {}, panel.title),
+      view.element,
+    );
     element.append(figure);
     return { panel, view, figure };
   });

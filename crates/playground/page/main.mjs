@@ -1,4 +1,4 @@
-// Entry point of the playground: connects the ring player, the configuration form, its fault diagram and the results.
+// Entry point of the playground: connects the run player, the configuration form, its fault diagram and the results.
 
 import { createElement } from "#viewer/elements.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
@@ -11,7 +11,6 @@ import { FaultDiagram } from "./fault_diagram.mjs";
 import { startLessons } from "./lesson.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
-import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
 import {
   activeFaultsAt,
   buildRunRequest,
@@ -35,13 +34,14 @@ import {
   withPurchase,
   withSite,
 } from "./run_config.mjs";
+import { commonEventPrefix, createRunPlayer, decodeRuns, isMotionAllowed } from "./run_player.mjs";
 import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { Catalogue, FaultFields, RunResponse } from "./types/engine.d.ts" */
 /** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
-/** @import { RecordedRun, RingPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
+/** @import { RecordedRun, RunPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
 
 const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
 
@@ -62,12 +62,12 @@ let config;
  */
 const runs = [];
 /**
- * The run shown in the ring player.
+ * The run shown in the run player.
  * @type {StoredRun | null}
  */
 let currentRun = null;
-/** @type {RingPlayer} */
-let ringPlayer;
+/** @type {RunPlayer} */
+let runPlayer;
 /** @type {RaftView} */
 let raftView;
 /** @type {FaultDiagram} */
@@ -83,7 +83,7 @@ const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value)
 function showError(message) {
   byId("refused").hidden = !message;
   byId("refused").textContent = message ?? "";
-  // Also show the error beside the ring player, because the form is below the fold.
+  // Also show the error beside the run player, because the form is below the fold.
   byId("told").textContent = message ?? "";
   raftView.setStatus(message ?? "");
   return false;
@@ -310,7 +310,7 @@ async function submitRun() {
 }
 
 /**
- * Executes a run and shows the result. `display` holds options for the ring player. Returns whether the run completed.
+ * Executes a run and shows the result. `display` holds options for the run player. Returns whether the run completed.
  * The initial run (`isInitial`) leaves the Run button enabled.
  * @param {RunConfig} runConfig
  * @param {DisplayOptions} [display]
@@ -372,11 +372,11 @@ function setBusy(busy, isInitial = false) {
 const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?" };
 
 /**
- * Shows a stored run in the results section and in the ring player.
+ * Shows a stored run in the results section and in the run player.
  * @param {number} index
  * @param {DisplayOptions} [display]
  */
-function showRun(index, display = { t: ringPlayer.view.t }) {
+function showRun(index, display = { t: runPlayer.view.t }) {
   const { config: runConfig, answer: response, url, file, duration } = runs[index];
   byId("result").hidden = false;
   byId("runs").replaceChildren(
@@ -432,7 +432,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
     byId("setting").scrollIntoView({ block: "start" });
     byId("at-s").focus({ preventScroll: true });
   };
-  return showInRingPlayer(runs[index], display);
+  return showInRunPlayer(runs[index], display);
 }
 
 /**
@@ -445,11 +445,11 @@ function setViewerUrl(url) {
 }
 
 /**
- * Decodes a run and shows it in the ring player. Shows nothing if the user selects another run in the meantime.
+ * Decodes a run and shows it in the run player. Shows nothing if the user selects another run in the meantime.
  * @param {StoredRun} run
  * @param {DisplayOptions} display
  */
-async function showInRingPlayer(run, display) {
+async function showInRunPlayer(run, display) {
   currentRun = run;
   // The run recorded at build time is already showing.
   if (display.isAlreadyShown) return showInRaftView(run, display);
@@ -457,7 +457,7 @@ async function showInRingPlayer(run, display) {
   const original = await decodeOriginal(run.config);
   if (currentRun !== run) return;
   const { config: runConfig } = run;
-  ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: seatToFeature(runConfig), ...display });
+  runPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: seatToFeature(runConfig), ...display });
   byId("partings").textContent = describeCommonPrefixes(original, decoded);
   showInRaftView(run, display);
 }
@@ -474,12 +474,12 @@ async function decodeOriginal({ fork }) {
 }
 
 /**
- * Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it.
+ * Gives the run player's runs to the Raft view, which opens if `display.raft` is a position in it.
  * @param {StoredRun} run
  * @param {DisplayOptions} options
  */
 function showInRaftView(run, { raft = null, status = "" }) {
-  raftView.load(runTitle(run.config), ringPlayer.runs, isOpenEnded(run.config) ? durationOf(run.config) : null);
+  raftView.load(runTitle(run.config), runPlayer.runs, isOpenEnded(run.config) ? durationOf(run.config) : null);
   raftView.open(raft);
   raftView.setStatus(status);
   byId("open-raft").hidden = !raftView.runs.length;
@@ -500,7 +500,7 @@ function createRaftView() {
     onExtend: extendCurrentRun,
     buttons: [setUpCopyButton(createElement("button"), () => encodeView(currentRun.config))],
     onClose: ({ t }) => {
-      ringPlayer.view.go(t);
+      runPlayer.view.go(t);
       byId("open-raft").focus();
       updateUrl();
     },
@@ -524,9 +524,9 @@ async function extendCurrentRun() {
 }
 
 function openRaftView() {
-  ringPlayer.player.stop();
-  ringPlayer.headline.skip(ringPlayer.view.t);
-  raftView.open({ t: ringPlayer.view.t });
+  runPlayer.player.stop();
+  runPlayer.headline.skip(runPlayer.view.t);
+  raftView.open({ t: runPlayer.view.t });
 }
 
 /** @param {RunConfig} runConfig */
@@ -602,7 +602,7 @@ async function encodeView(runConfig) {
     (await encodeShareLink(
       toEngineConfig(runConfig),
       runConfig.systems,
-      raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t,
+      raftPosition || runPlayer.headline.isAsking ? null : runPlayer.view.t,
     )) + raftPosition
   );
 }
@@ -683,7 +683,7 @@ async function openLink(recorded = null) {
     return setBusy(false);
   }
 
-  ringPlayer.showPlaceholder(
+  runPlayer.showPlaceholder(
     runTitle(linkConfig),
     sitesOf(linkConfig),
     linkConfig.systems,
@@ -709,7 +709,7 @@ async function showRecordedRun() {
     .then((response) => (response.ok ? response.json() : null))
     .catch(ignoreError);
   if (!found || location.hash) return null;
-  ringPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
+  runPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
 }
 
@@ -740,8 +740,8 @@ function installListeners() {
   };
   byId("scenario").onchange = () => selectScenario(byId("scenario").value);
   byId("crash-leader").onclick = () => {
-    const ms = Math.ceil(ringPlayer.view.t);
-    ringPlayer.player.stop();
+    const ms = Math.ceil(runPlayer.view.t);
+    runPlayer.player.stop();
     forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
   };
   byId("open-raft").onclick = openRaftView;
@@ -789,7 +789,7 @@ async function start() {
   addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
   if (showsLessons) return startLessons(engine, engineLocation);
 
-  ringPlayer = createRingPlayer({
+  runPlayer = createRunPlayer({
     // Offer no actions while the engine is loading or busy.
     getActions: (run, target, ms) =>
       (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds)).map(

@@ -1,8 +1,8 @@
-// Finds the moments at which a presenter stops the ring player. Does not touch the DOM.
+// Finds the moments at which a presenter stops the run player. Does not touch the DOM.
 import { SALE_WAIT_THRESHOLD_MS, shownPurchasesAt } from "#viewer/seat_sale.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { Overview } from "#viewer/types/cluster.d.ts" */
 
 /** An event that another follows within this time, in ms, shares the moment of that one. */
 const MIN_GAP_MS = 150;

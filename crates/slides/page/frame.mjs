@@ -1,7 +1,7 @@
 // Draws one frame of a slide as SVG. The screen, the handout and exported files all show it. Does not touch the DOM.
 import { choiceLetter, timeOf } from "#slides/presentation.mjs";
-import { describeRing, drawRing, LIGHT_THEME as THEME } from "#viewer/ring_picture.mjs";
-import { BOLD_WIDTH_FACTOR } from "#viewer/ring_shapes.mjs";
+import { describeCluster, drawCluster, LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
+import { BOLD_WIDTH_FACTOR } from "#viewer/cluster_shapes.mjs";
 import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { FrameOptions, Playhead, Slide, Step } from "#slides/types.d.ts" */
@@ -71,7 +71,7 @@ export function describeStep({ slide, phase }) {
 
 /** @param {Step} step */
 function describePictures(step) {
-  return step.slide.panels.map(({ title, run }) => `${title}: ${describeRing(run, timeOf(step))}`).join(" ");
+  return step.slide.panels.map(({ title, run }) => `${title}: ${describeCluster(run, timeOf(step))}`).join(" ");
 }
 
 /** @param {Slide} slide */
@@ -94,7 +94,13 @@ function drawPanels({ panels }, { t, speed }) {
       { transform: `translate(${PICTURES.x + index * (width + PANEL_GAP)} ${PICTURES.y})` },
       shape("rect", { ...titleArea, x: 0, width, rx: 6, fill: THEME.ink }),
       drawParagraph(title, titleArea, { size: 26, isBold: true, fill: THEME.paper }),
-      drawRing(run, t, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE, speed, hidesAvailability: true }),
+      drawCluster(run, t, {
+        width,
+        height: PICTURES.height,
+        minFontSize: MIN_FONT_SIZE,
+        speed,
+        hidesAvailability: true,
+      }),
     ),
   );
 }

@@ -1,6 +1,7 @@
 // Decodes a presentation, and divides it into steps. Does not touch the DOM.
+
+import { withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { inflate } from "#viewer/decode.mjs";
-import { withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
@@ -33,7 +34,7 @@ async function decodeRun(data) {
   const page = JSON.parse(await inflate(data));
   // A slide can stop at the very end of a truncated run, and only times before the end can be drawn.
   const minEnd = page.scenario.duration_ns / NS_PER_MS + 1;
-  const run = withRingIndexes(buildRun(page, page.systems[0], 0, minEnd));
+  const run = withSceneIndexes(buildRun(page, page.systems[0], 0, minEnd));
   assignFeaturedSale([run]);
   return run;
 }

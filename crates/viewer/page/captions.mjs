@@ -1,6 +1,6 @@
-// The captions of the ring diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`, which
-// is derived from the trace and the checkers' results and rendered as one sentence. `crates/cli/tests/page/captions.test.mjs`
-// checks every kind of claim against the trace.
+// The captions of the cluster diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`,
+// which is derived from the trace and the checkers' results and rendered as one sentence.
+// `crates/cli/tests/page/captions.test.mjs` checks every kind of claim against the trace.
 
 import {
   capitalizeSentence,
@@ -14,7 +14,7 @@ import { missingQuorum } from "#viewer/run_model.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Operation, Run, Tenure, VoteCount } from "#viewer/types/model.d.ts" */
-/** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene, TonedText } from "#viewer/types/ring.d.ts" */
+/** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene, TonedText } from "#viewer/types/cluster.d.ts" */
 
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;

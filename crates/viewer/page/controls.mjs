@@ -6,7 +6,7 @@ import { isEventVisible } from "#viewer/inspector.mjs";
 import { Player } from "#viewer/playback.mjs";
 
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { SearchMatch, SelectOperation } from "#viewer/types/timeline.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 

@@ -1,6 +1,7 @@
 // Entry point of the HTML viewer: decodes the runs, creates a pane for each, and keeps the page in sync with the view.
 import { setUpCertificate } from "#viewer/certificate.mjs";
 import { operationsBySite, SITE_CHARTS } from "#viewer/charts.mjs";
+import { withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import {
   formatMessage,
   setUpCopyButton,
@@ -21,7 +22,6 @@ import { createOverview } from "#viewer/overview.mjs";
 import { isMotionAllowed } from "#viewer/playback.mjs";
 import { playbackStartTime, stillFrameTime } from "#viewer/playback_speed.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
-import { withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun, certificateTime } from "#viewer/run_model.mjs";
 import { renderMinorityOutageNotes, renderTables } from "#viewer/tables.mjs";
 import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
@@ -34,7 +34,7 @@ import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
 /** @import { TimelineTheme } from "#viewer/timeline.mjs" */
 /** @import { PageData, RunData } from "#viewer/types/data.d.ts" */
 /** @import { Interval, Operation, Run, TracedRequest } from "#viewer/types/model.d.ts" */
-/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { HostRow, SelectOperation, TimelineFrame } from "#viewer/types/timeline.d.ts" */
 /** @import { TimelineItem, TimelineRows, TourStop, VisibleMessages } from "#viewer/types/timeline.d.ts" */
 
@@ -58,7 +58,7 @@ export function prepareRun(page, raw, index) {
     requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]));
     return requests.get(id);
   };
-  return withRingIndexes(run);
+  return withSceneIndexes(run);
 }
 
 /** The time before a violation that the report of a single run first shows, in milliseconds. */
@@ -505,8 +505,8 @@ function setUpTour(view, runs, stops, flush) {
 }
 
 /**
- * Moves the ring diagrams between the tour and the timelines, and scrolls to them. If the page that embeds the viewer
- * has its own rings, scrolls to the timelines.
+ * Moves the cluster diagrams between the tour and the timelines, and scrolls to them. If the page that embeds the
+ * viewer has its own diagrams, scrolls to the timelines.
  * @param {HTMLElement} tour
  * @param {TourStop} stop
  */
@@ -516,7 +516,7 @@ function scrollToStop(tour, stop) {
   tour.parentElement.style.setProperty("--tour-height", `${tour.offsetHeight}px`);
 
   // On a narrow screen, the systems are stacked.
-  const systems = document.querySelectorAll(overview.hidden ? ".pane" : ".ring");
+  const systems = document.querySelectorAll(overview.hidden ? ".pane" : ".cluster");
   systems[stop.system ?? 0].scrollIntoView({ block: "start" });
 }
 
@@ -568,10 +568,10 @@ function setUpDifferences(page, runs, onSelect) {
  * @param {Player | null} player
  */
 function setUpOverview(view, runs, overview, player) {
-  // The playground shows its own rings above the embedded viewer.
-  const isBelowRings = window.name === "below-rings";
-  document.getElementById("opening").hidden = isBelowRings;
-  if (isBelowRings) return;
+  // The playground shows its own diagrams above the embedded viewer.
+  const isBelowDiagrams = window.name === "below-diagrams";
+  document.getElementById("opening").hidden = isBelowDiagrams;
+  if (isBelowDiagrams) return;
 
   view.onChange(() => overview.invalidate());
   /** @param {string} hash */

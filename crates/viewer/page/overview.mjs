@@ -1,14 +1,16 @@
-// The overview at the top of a page: a headline, and a captioned ring diagram for each run. The diagrams show the state
-// at the view's current time.
+// The overview at the top of a page: a headline, and a captioned cluster diagram for each run. The diagrams show the
+// state at the view's current time.
+
+import { frameAt } from "#viewer/cluster_picture.mjs";
+import { describeSaleRule, summarizeRuns, systemTitle } from "#viewer/cluster_scene.mjs";
+import { ClusterView } from "#viewer/cluster_view.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { findHighlights, playbackSpeedAt } from "#viewer/playback_speed.mjs";
-import { frameAt } from "#viewer/ring_picture.mjs";
-import { describeSaleRule, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
-import { RingView } from "#viewer/ring_view.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { Overview, OverviewOptions, PlaybackHighlight, SelectOnRing, TonedText } from "#viewer/types/ring.d.ts" */
+/** @import { Overview, OverviewOptions } from "#viewer/types/cluster.d.ts" */
+/** @import { PlaybackHighlight, SelectOnDiagram, TonedText } from "#viewer/types/cluster.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
 /**
@@ -25,17 +27,17 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
   const featured = assignFeaturedSale(runs, seat);
   const endTime = featured?.until ?? Infinity;
   const highlights = findHighlights(runs, featured);
-  const rings = runs.map((run) => createRing(run, view, highlights, onSelect));
+  const clusters = runs.map((run) => createFigure(run, view, highlights, onSelect));
 
   heading.classList.add("headline");
   if (!heading.hasChildNodes()) fillHeadline(heading, { title, runs, view }, endTime);
-  const figures = rings.map(({ figure }) => figure);
-  container.replaceChildren(heading, buildElement("div", { class: `rings n${Math.min(runs.length, 4)}` }, figures));
+  const figures = clusters.map(({ figure }) => figure);
+  container.replaceChildren(heading, buildElement("div", { class: `clusters n${Math.min(runs.length, 4)}` }, figures));
 
   let isScheduled = false;
   const paint = () => {
     isScheduled = false;
-    for (const ring of rings) ring.paint();
+    for (const cluster of clusters) cluster.paint();
   };
   const invalidate = () => {
     if (!isScheduled) requestAnimationFrame(paint);
@@ -70,11 +72,11 @@ function fillHeadline(heading, { title, runs, view }, endTime) {
  * @param {Run} run
  * @param {View} view
  * @param {PlaybackHighlight[]} highlights
- * @param {SelectOnRing | null} onSelect
+ * @param {SelectOnDiagram | null} onSelect
  */
-function createRing(run, view, highlights, onSelect) {
+function createFigure(run, view, highlights, onSelect) {
   const title = systemTitle(run);
-  const ring = new RingView({
+  const cluster = new ClusterView({
     title,
     onSelect: onSelect && ((target, position) => onSelect(run, target, position)),
     labelClient: run.scene.featured && (({ name }) => `${name} wants a seat`),
@@ -82,9 +84,9 @@ function createRing(run, view, highlights, onSelect) {
   const caption = buildElement("p", { class: "caption", role: "group", "aria-label": title, "aria-atomic": "true" });
   const figure = buildElement(
     "figure",
-    { class: "ring", "data-system": run.system },
+    { class: "cluster", "data-system": run.system },
     buildElement("figcaption", {}, title, " ", buildElement("small", {}, describeSaleRule(run))),
-    ring.element,
+    cluster.element,
     caption,
   );
 
@@ -96,7 +98,7 @@ function createRing(run, view, highlights, onSelect) {
     });
     // During playback, captions change faster than they can be spoken.
     updateCaption(caption, frame.caption, view.playing ? "off" : "polite");
-    ring.show(frame.diagram);
+    cluster.show(frame.diagram);
   };
   return { figure, paint };
 }

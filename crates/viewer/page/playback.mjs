@@ -1,7 +1,7 @@
 // Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
 import { playbackSpeedAt, playbackStartTime } from "#viewer/playback_speed.mjs";
 
-/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
 /** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */

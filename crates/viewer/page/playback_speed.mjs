@@ -1,9 +1,10 @@
 // Automatic playback speed: fast in general, and slow around highlights such as faults and leader changes.
+
+import { isShownOnDiagram } from "#viewer/cluster_scene.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
-import { isShownOnRing } from "#viewer/ring_scene.mjs";
 
 /** @import { Interval, Run } from "#viewer/types/model.d.ts" */
-/** @import { FeaturedSale, PlaybackHighlight } from "#viewer/types/ring.d.ts" */
+/** @import { FeaturedSale, PlaybackHighlight } from "#viewer/types/cluster.d.ts" */
 
 /** Playback speed, in simulated time per unit of real time, during a highlight. */
 const HIGHLIGHT_SPEED = 1 / 20;
@@ -120,12 +121,12 @@ export const animationTimingAt = (speed) => ({
 });
 
 /**
- * Returns the times at which a ring diagram changes, in ascending order. The Step button jumps between them.
+ * Returns the times at which a cluster diagram changes, in ascending order. The Step button jumps between them.
  * @param {Run[]} runs
  */
 export function stepTimes(runs) {
   const times = runs.flatMap((run) => [
-    ...run.messages.filter((message) => isShownOnRing(run, message)).flatMap(({ sent, end }) => [sent, end]),
+    ...run.messages.filter((message) => isShownOnDiagram(run, message)).flatMap(({ sent, end }) => [sent, end]),
     ...run.roles.map(({ from }) => from),
     ...run.operations.flatMap(({ start, end }) => [start, end]),
     ...run.faults.flatMap(({ from, until }) => [from, until]),

@@ -1,4 +1,4 @@
-// The cluster diagram of the Raft view: a card for each node, the links between them, and the messages in flight.
+// The cluster in the Raft view: a card for each node, the links between them, and the messages in flight.
 // Lengths are in em, so the diagram scales with the view.
 import { buildElement, createSvgElement } from "#viewer/elements.mjs";
 import { raftTermColour } from "#viewer/raft_log_grid.mjs";
@@ -93,7 +93,7 @@ function rpcStatusAt(rpc, step) {
  * @param {RaftSelection | null} selection
  * @param {(selection: RaftSelection) => void} onSelect
  */
-export function buildClusterDiagram(model, step, states, rpcs, selection, onSelect) {
+export function buildNodeCards(model, step, states, rpcs, selection, onSelect) {
   const { nodes, name } = model.run;
   const cards = layoutCards(nodes);
   const blocked = partitionedLinksAt(step);

@@ -3,7 +3,7 @@
 import { buildElement } from "#viewer/elements.mjs";
 import { formatCheckName, formatSeconds } from "#viewer/format.mjs";
 import { isMotionAllowed } from "#viewer/playback.mjs";
-import { buildClusterDiagram, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
+import { buildNodeCards, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
 import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "#viewer/raft_log_grid.mjs";
 import { DROP_REASONS, rpcLabel, toCamelCase } from "#viewer/raft_messages.mjs";
 import { formatFault } from "#viewer/raft_sentences.mjs";
@@ -395,7 +395,7 @@ export class RaftView {
     this.renderStory();
     replaceWithMotion(
       parts.cluster,
-      buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)),
+      buildNodeCards(model, step, states, rpcs, this.selection, (target) => this.select(target)),
     );
 
     const columns = layoutLogColumns(model, step, states);

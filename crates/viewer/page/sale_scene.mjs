@@ -1,10 +1,10 @@
 // The state of a seat sale at a given time: the customers' tickets, and the claims that the caption makes about them.
 import { missingQuorumAt } from "#viewer/captions.mjs";
-import { countCopies } from "#viewer/ring_logs.mjs";
+import { countCopies } from "#viewer/cluster_logs.mjs";
 import { isSold, SALE_WAIT_THRESHOLD_MS, STABLE_LEADER_MS, shownPurchasesAt } from "#viewer/seat_sale.mjs";
 
 /** @import { Operation } from "#viewer/types/model.d.ts" */
-/** @import { Claim, DoubleSale, Scene, Ticket } from "#viewer/types/ring.d.ts" */
+/** @import { Claim, DoubleSale, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
 
 /**
  * Returns the sale's part of a scene: the seat, the claims and each customer's ticket.

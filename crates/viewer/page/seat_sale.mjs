@@ -3,7 +3,7 @@
 import { requestIdOf } from "#viewer/decode.mjs";
 
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { AppliedCommand, FeaturedSale, Sale, SceneIndex } from "#viewer/types/ring.d.ts" */
+/** @import { AppliedCommand, FeaturedSale, Sale, SceneIndex } from "#viewer/types/cluster.d.ts" */
 
 /** Simulated time in ms after which a customer is shown as waiting. */
 export const SALE_WAIT_THRESHOLD_MS = 300;

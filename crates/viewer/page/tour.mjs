@@ -1,5 +1,6 @@
 // The guided tour: a short sequence of stops that explains what happened in the runs.
 
+import { summarizeRuns, systemTitle } from "#viewer/cluster_scene.mjs";
 import {
   capitalizeSentence,
   formatCheckName,
@@ -9,7 +10,6 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
-import { summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
 import { isSold, SALE_WAIT_THRESHOLD_MS } from "#viewer/seat_sale.mjs";
 
@@ -295,7 +295,7 @@ function minorityOutageStop(run, runs) {
     title: `Why ${runs.filter(({ isRaft }) => isRaft).length > 1 ? run.system : "Raft"} was unavailable`,
     text: `${explainMinorityOutage(run, outage)}${example}`,
     system: run.index,
-    // By then, the ring diagram shows that the clients wait.
+    // By then, the cluster diagram shows that the clients wait.
     t: (fault.from + until) / 2,
     ...withMargin(fault.from, until, 0.1),
     operations: outage.operations.map(({ id }) => id),

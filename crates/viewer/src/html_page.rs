@@ -1,7 +1,7 @@
 //! The HTML viewer: a self-contained file that needs no server or network access.
 //!
 //! The sources are in `page/`. A file opened from disk cannot import other files, so [`embed_modules`] puts the
-//! JavaScript modules into an import map. The ring view and the Raft view have their own stylesheets because the
+//! JavaScript modules into an import map. The cluster view and the Raft view have their own stylesheets because the
 //! playground uses them.
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
@@ -17,12 +17,12 @@ use std::sync::LazyLock;
 pub const HTML_TEMPLATE: &str = include_str!("../page/page.html");
 const CSS: &str = concat!(
     include_str!("../page/page.css"),
-    include_str!("../page/ring.css"),
+    include_str!("../page/cluster.css"),
     include_str!("../page/waterfall.css"),
     include_str!("../page/raft.css")
 );
-/// The stylesheet of the ring view, which the playground also uses.
-pub const RING_CSS: &str = include_str!("../page/ring.css");
+/// The stylesheet of the cluster view, which the playground also uses.
+pub const CLUSTER_CSS: &str = include_str!("../page/cluster.css");
 /// The stylesheet of the request waterfall, for other pages that embed one.
 pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 /// The stylesheet of the Raft view, which the playground also uses.
@@ -33,6 +33,18 @@ pub const SCRIPT_MODULES: [(&str, &str); 40] = [
     ("captions.mjs", include_str!("../page/captions.mjs")),
     ("certificate.mjs", include_str!("../page/certificate.mjs")),
     ("charts.mjs", include_str!("../page/charts.mjs")),
+    ("cluster_layout.mjs", include_str!("../page/cluster_layout.mjs")),
+    ("cluster_logs.mjs", include_str!("../page/cluster_logs.mjs")),
+    ("cluster_messages.mjs", include_str!("../page/cluster_messages.mjs")),
+    (
+        "cluster_node_painter.mjs",
+        include_str!("../page/cluster_node_painter.mjs"),
+    ),
+    ("cluster_painter.mjs", include_str!("../page/cluster_painter.mjs")),
+    ("cluster_picture.mjs", include_str!("../page/cluster_picture.mjs")),
+    ("cluster_scene.mjs", include_str!("../page/cluster_scene.mjs")),
+    ("cluster_shapes.mjs", include_str!("../page/cluster_shapes.mjs")),
+    ("cluster_view.mjs", include_str!("../page/cluster_view.mjs")),
     ("controls.mjs", include_str!("../page/controls.mjs")),
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
@@ -51,15 +63,6 @@ pub const SCRIPT_MODULES: [(&str, &str); 40] = [
     ("raft_sentences.mjs", include_str!("../page/raft_sentences.mjs")),
     ("raft_steps.mjs", include_str!("../page/raft_steps.mjs")),
     ("raft_view.mjs", include_str!("../page/raft_view.mjs")),
-    ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
-    ("ring_logs.mjs", include_str!("../page/ring_logs.mjs")),
-    ("ring_messages.mjs", include_str!("../page/ring_messages.mjs")),
-    ("ring_node_painter.mjs", include_str!("../page/ring_node_painter.mjs")),
-    ("ring_painter.mjs", include_str!("../page/ring_painter.mjs")),
-    ("ring_picture.mjs", include_str!("../page/ring_picture.mjs")),
-    ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),
-    ("ring_shapes.mjs", include_str!("../page/ring_shapes.mjs")),
-    ("ring_view.mjs", include_str!("../page/ring_view.mjs")),
     ("run_model.mjs", include_str!("../page/run_model.mjs")),
     ("sale_scene.mjs", include_str!("../page/sale_scene.mjs")),
     ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),

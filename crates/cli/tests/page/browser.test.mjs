@@ -77,16 +77,16 @@ test("the tour visits the partition, the split-brain, the conflict, the lost wri
   await context.close();
 });
 
-test("on a projector, each tour stop keeps both rings in view", async () => {
+test("on a projector, each tour stop keeps both diagrams in view", async () => {
   const { page, context } = await openSplitBrain({ viewport: { width: 1280, height: 720 } });
   for (const stop of await page.locator("#stops button").allTextContents()) {
     await page.keyboard.press("n");
     await waitForRedraw(page);
 
     const { from, until } = await visibleArea(page, "raft");
-    const { y, height } = await page.locator(".rings").boundingBox();
+    const { y, height } = await page.locator(".clusters").boundingBox();
     assert.ok(y >= from && y + height <= until, stop);
-    assert.ok(Number(await page.locator(".ring svg > g").first().getAttribute("font-size")) >= 16, stop);
+    assert.ok(Number(await page.locator(".cluster svg > g").first().getAttribute("font-size")) >= 16, stop);
   }
   await context.close();
 });
@@ -281,7 +281,7 @@ test("the viewer fits a narrow screen and prints", async () => {
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 420);
   await page.emulateMedia({ media: "print" });
   assert.equal(await page.locator(".scrubber").isVisible(), false);
-  assert.equal(await page.locator(".ring svg:visible").count(), 2);
+  assert.equal(await page.locator(".cluster svg:visible").count(), 2);
   // The browser renders no frame between `beforeprint` and printing. The event handler must therefore draw the
   // timelines and open the tables synchronously.
   const inked = await page.evaluate(() => {
@@ -331,7 +331,7 @@ const recordCanvasText = (page) =>
     };
   });
 
-test("on a narrow screen, each tour stop shows its ring and its text", async () => {
+test("on a narrow screen, each tour stop shows its diagram and its text", async () => {
   for (const colorScheme of ["light", "dark"]) {
     const { page, context } = await openSplitBrain({ viewport: { width: 390, height: 844 }, colorScheme });
     const systems = ["dual-primary", "dual-primary", "dual-primary", "raft"];
@@ -340,10 +340,10 @@ test("on a narrow screen, each tour stop shows its ring and its text", async () 
       await waitForRedraw(page);
       assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
       const { from, until } = await visibleArea(page, system);
-      const ring = await page.locator(`.ring[data-system="${system}"]`).boundingBox();
+      const cluster = await page.locator(`.cluster[data-system="${system}"]`).boundingBox();
       assert.ok(from > 60, `the tour ends at ${from}`);
       assert.ok(from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(ring.y >= from && ring.y + ring.height <= until, `${system}'s ring starts at ${ring.y}`);
+      assert.ok(cluster.y >= from && cluster.y + cluster.height <= until, `${system}'s diagram starts at ${cluster.y}`);
       const current = await page.locator('#stops [aria-current="step"]').boundingBox();
       assert.ok(current.x >= 0, "the stop's number is visible");
       assert.ok(current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");

@@ -4,15 +4,15 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
+import { frameAt } from "#viewer/cluster_picture.mjs";
+import { sceneAt, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { decodeEvents, decodeOperations } from "#viewer/decode.mjs";
-import { frameAt } from "#viewer/ring_picture.mjs";
-import { sceneAt, withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { checkDrawnLogs, LogOracle } from "./log_oracle.mjs";
 import { readPageData } from "./pages.mjs";
 
-/** @import { Claim, ClaimKind } from "#viewer/types/ring.d.ts" */
+/** @import { Claim, ClaimKind } from "#viewer/types/cluster.d.ts" */
 
 const namesIn = (directory) =>
   fs
@@ -321,7 +321,7 @@ const checkedKinds = new Set();
 for (const name of SCENARIOS) {
   test(`the captions and drawn logs of ${name} are true`, () => {
     const page = readPageData(`captions/${name}`);
-    const runs = page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
+    const runs = page.systems.map((raw, index) => withSceneIndexes(buildRun(page, raw, index)));
     assignFeaturedSale(runs);
     for (const run of runs) {
       const oracle = new Oracle(page, page.systems[run.index]);

@@ -52,12 +52,12 @@ async function assertShareScreen(page, ...locators) {
   assert.deepEqual(overlappingPairs(boxes), []);
 }
 
-/** Seeks to each time, and asserts that the labels of the rings are whole and clear of each other and of the nodes. */
-async function assertRingsAreReadable(page, times) {
+/** Seeks to each time, and asserts that the diagrams' labels are whole and clear of each other and of the nodes. */
+async function assertDiagramsAreReadable(page, times) {
   for (const ms of times) {
     await page.locator("#time").fill(String(ms));
     await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-    const rings = await page.locator(".ring .ground").evaluateAll((all) =>
+    const clusters = await page.locator(".cluster .ground").evaluateAll((all) =>
       all.map((ground) => ({
         area: { width: ground.clientWidth, height: ground.clientHeight },
         labels: [...ground.querySelectorAll("text")].map((label) => {
@@ -75,13 +75,13 @@ async function assertRingsAreReadable(page, times) {
       })),
     );
     assert.deepEqual(
-      rings.map(({ labels, nodes }) => [labels.length > 10, nodes.length]),
+      clusters.map(({ labels, nodes }) => [labels.length > 10, nodes.length]),
       [
         [true, 5],
         [true, 5],
       ],
     );
-    for (const { area, labels, nodes } of rings) {
+    for (const { area, labels, nodes } of clusters) {
       const outsideNodes = labels.filter(({ text }) => !/^(n\d+|term \d+|primary|standby|crashed)$/.test(text));
       const defects = [
         ...overlappingPairs(labels),
@@ -103,17 +103,17 @@ for (const screen of Object.keys(SCREENS)) {
   testWithEngine("wasm", `the first screen and a fork are readable on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen);
     await page.waitForSelector("#crash-leader:enabled");
-    const parts = page.locator(".headline, .ring > *, .player > :visible");
+    const parts = page.locator(".headline, .cluster > *, .player > :visible");
     await saveScreenshot(page, "first-screen");
     await assertShareScreen(page, parts);
     for (const ms of [4000, 4500, 7000, 8800, 12_000, 13_480, 18_000, 2500]) {
-      await assertRingsAreReadable(page, [ms]);
+      await assertDiagramsAreReadable(page, [ms]);
       await assertShareScreen(page, parts);
     }
     assert.equal(/press W or E/.test(await page.locator(".vote").textContent()), screen === "projector");
     await page.click("#crash-leader");
     await page.getByRole("button", { name: "Pause" }).waitFor();
-    await assertRingsAreReadable(page, [5000, 6000, 9600, 18_000, 3900]);
+    await assertDiagramsAreReadable(page, [5000, 6000, 9600, 18_000, 3900]);
     assert.match(
       await page.locator('[data-system="dual-primary"] .caption').textContent(),
       /^n2 has taken over: .* before the standby, n3/,
@@ -215,7 +215,7 @@ testWithEngine("wasm", "the sale of a class with long names is readable on a pho
     .replace(/clients = \[.*/, `clients = ${JSON.stringify(names)}`);
   const page = await open(t, engine, "phone", await encodeShareLink({ toml, seed: 7 }, ["dual-primary", "raft"]));
   await page.waitForSelector("#crash-leader:enabled");
-  await assertRingsAreReadable(page, [18_000, 9600]);
+  await assertDiagramsAreReadable(page, [18_000, 9600]);
   assert.match(await page.locator(".caption").first().textContent(), /Anastasia-Marie/);
   await saveScreenshot(page, "long-names");
 });

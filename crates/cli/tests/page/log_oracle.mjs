@@ -1,4 +1,4 @@
-// Checks the logs of a ring diagram against a replay of the raw events that shares no code with the diagram.
+// Checks the logs of a cluster diagram against a replay of the raw events that shares no code with the diagram.
 import assert from "node:assert/strict";
 import { requestIdOf } from "#viewer/decode.mjs";
 

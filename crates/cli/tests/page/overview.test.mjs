@@ -25,14 +25,14 @@ async function start(engine, options = {}) {
   await waitUntil(
     visited.page,
     () =>
-      document.querySelectorAll(".ring").length > 0 &&
+      document.querySelectorAll(".cluster").length > 0 &&
       !document.querySelector(".caption").textContent.startsWith("Running the simulation"),
   );
   return visited;
 }
 
 const headline = (page) => page.locator(".headline h1").textContent();
-const caption = (page, system) => page.locator(`.ring[data-system="${system}"] .caption`).textContent();
+const caption = (page, system) => page.locator(`.cluster[data-system="${system}"] .caption`).textContent();
 const waitForRedraw = (page) =>
   page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
 const currentTime = (page) =>
@@ -52,10 +52,10 @@ async function triggerRun(page, act) {
 }
 const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeout(done, 50)));
 
-/** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
+/** Asserts that the first screen contains the two diagrams and the slider, and that `below` is off screen. */
 async function assertFitsScreen(page, viewport, below) {
   const boxes = await page
-    .locator(".ring svg")
+    .locator(".cluster svg")
     .evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
   const [first, second] = boxes;
   assert.equal(boxes.length, 2);
@@ -64,10 +64,10 @@ async function assertFitsScreen(page, viewport, below) {
     isStacked ? first.bottom <= second.top : first.top === second.top && first.right <= second.left,
     "stacked on a phone, and otherwise side by side",
   );
-  assert.ok(first.height > viewport.height * (isStacked ? 0.2 : 0.4), `rings ${first.height} pixels high`);
+  assert.ok(first.height > viewport.height * (isStacked ? 0.2 : 0.4), `clusters ${first.height} pixels high`);
   const slider = await page.locator("#time").boundingBox();
-  assert.ok(slider.y > second.bottom, "the slider is on the first screen, below the rings");
-  assert.ok(slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
+  assert.ok(slider.y > second.bottom, "the slider is on the first screen, below the diagrams");
+  assert.ok(slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the diagrams");
   assert.ok((await page.locator(below).first().boundingBox()).y >= viewport.height, `${below} is below the fold`);
   assert.ok(
     (await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width,
@@ -90,8 +90,9 @@ async function assertPartitionCaptions(page) {
   assert.match(await caption(page, "dual-primary"), /^Conflicting acknowledgements: k\d/);
 }
 
-/** Counts the shapes of a ring that match a selector. */
-const countShapes = (page, system, selector) => page.locator(`.ring[data-system="${system}"] svg ${selector}`).count();
+/** Counts the shapes of a diagram that match a selector. */
+const countShapes = (page, system, selector) =>
+  page.locator(`.cluster[data-system="${system}"] svg ${selector}`).count();
 
 for (const viewport of SCREENS) {
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
@@ -422,7 +423,7 @@ testWithEngine(
   },
 );
 
-test("the ring player can be used by keyboard alone", async () => {
+test("the run player can be used by keyboard alone", async () => {
   const { page, context } = await start("native");
   await page.getByRole("button", { name: "Raft: node n2" }).focus();
   await page.keyboard.press("Enter");
@@ -481,7 +482,7 @@ test("a truncated link or an unknown scenario shows an error on the first screen
   }
 });
 
-test("the ring player and its action menu meet WCAG AA in both themes and at both widths", async () => {
+test("the run player and its action menu meet WCAG AA in both themes and at both widths", async () => {
   for (const viewport of SCREENS) {
     const { page, context } = await start("native", { viewport });
     await page.getByRole("button", { name: "Raft: node n2" }).click();

@@ -124,7 +124,7 @@ testWithEngine(
   },
 );
 
-testWithEngine("wasm", "the Raft view shows the run of the rings, and its actions work there", async (engine) => {
+testWithEngine("wasm", "the Raft view shows the run of the diagrams, and its actions work there", async (engine) => {
   const { page, context, errors } = await fixture.visit(engine, {
     hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1",
     viewport,

@@ -1,8 +1,8 @@
 // The projector page of the classroom game, with the teacher's controls.
 
+import { ClusterView } from "#viewer/cluster_view.mjs";
 import { createElement } from "#viewer/elements.mjs";
 import { formatList } from "#viewer/format.mjs";
-import { RingView } from "#viewer/ring_view.mjs";
 import { send, ViewSubscription } from "./connection.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import { SITE_NAMES, saleDiagram } from "./sale_diagram.mjs";
@@ -20,7 +20,7 @@ const MAX_LARGE_NAMES = 24;
 /** @type {TeacherView | null} */
 let currentView = null;
 
-const ring = new RingView({
+const cluster = new ClusterView({
   title: "The servers",
   onSelect: ({ node, link }) =>
     sendAction(link ? { do: "cable" } : { do: "server", name: currentView.servers[node].name }),
@@ -55,7 +55,7 @@ function render(view) {
     : `A sale lasts ${view.length_s} s`;
 
   for (const side of SITE_NAMES.keys()) renderSide(view, side);
-  if (stores) ring.show(saleDiagram(view));
+  if (stores) cluster.show(saleDiagram(view));
   renderDoubleSales(view);
   renderResults(view);
   renderControls(view);
@@ -145,7 +145,7 @@ function renderDoubleSales({ twice: doubleSales, phase }) {
   updateList(byId("twice"), lines, (line) => createElement("p", { textContent: line }));
 }
 
-byId("servers").append(ring.element);
+byId("servers").append(cluster.element);
 
 for (const store of Object.keys(STORE_NAMES)) {
   byId(`begin-${store}`).onclick = () => sendAction({ do: "begin", store });

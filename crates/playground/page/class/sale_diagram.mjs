@@ -1,7 +1,7 @@
-// The ring diagram of a live sale. Does not touch the DOM.
+// The cluster diagram of a live sale. Does not touch the DOM.
 
 /** @import { DirectedLink } from "#viewer/types/data.d.ts" */
-/** @import { RingClient, RingDiagram, RingNode, RingTicket } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { DiagramClient, ClusterDiagram, DiagramNode, DiagramTicket } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { PlayerView, ServerView, TeacherView } from "./types.d.ts" */
 
 export const SITE_NAMES = ["west", "east"];
@@ -11,13 +11,13 @@ const OUTCOME_ORDER = ["yours", "asking", "unknown", "sold", null];
 /**
  * Returns the diagram. The ID of a node is its index in `view.servers`.
  * @param {TeacherView} view
- * @returns {RingDiagram}
+ * @returns {ClusterDiagram}
  */
 export function saleDiagram(view) {
   const sites = SITE_NAMES.map((name, side) => ({
     name,
-    nodes: view.servers.filter((server) => server.side === side).map((server) => ringNode(view, server)),
-    clients: ringClients(view, side),
+    nodes: view.servers.filter((server) => server.side === side).map((server) => diagramNode(view, server)),
+    clients: diagramClients(view, side),
   }));
   return { sites, blockedLinks: view.is_partitioned ? linksBetweenSites(view.servers) : [] };
 }
@@ -37,9 +37,9 @@ function linksBetweenSites(servers) {
 /**
  * @param {TeacherView} view
  * @param {ServerView} server
- * @returns {RingNode}
+ * @returns {DiagramNode}
  */
-function ringNode({ servers, stores: [store] }, server) {
+function diagramNode({ servers, stores: [store] }, server) {
   const { name, role, term, log } = server;
   const entries = log.map(({ seat, buyer, state }) => ({ text: `${seat} ${buyer}`, state }));
   const node = { id: servers.indexOf(server), name, log: entries };
@@ -59,10 +59,10 @@ function ringNode({ servers, stores: [store] }, server) {
  * Returns the customer of a site who is closest to owning the seat on sale.
  * @param {TeacherView} view
  * @param {number} side
- * @returns {RingClient[]}
+ * @returns {DiagramClient[]}
  */
-function ringClients({ players, seat, holders }, side) {
-  /** @type {Record<PlayerView["outcome"], RingTicket>} */
+function diagramClients({ players, seat, holders }, side) {
+  /** @type {Record<PlayerView["outcome"], DiagramTicket>} */
   const tickets = {
     yours: { text: `${seat} ✓`, tone: holders.length > 1 ? "bad" : "good" },
     asking: { text: `${seat}?`, tone: "" },

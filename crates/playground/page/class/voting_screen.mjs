@@ -1,7 +1,7 @@
 // Draws and describes the projector's screen while a class votes. Does not touch the DOM.
 import { describeStep, drawFrame, drawParagraph, HEIGHT, WIDTH } from "#slides/frame.mjs";
 import { choiceLetter } from "#slides/presentation.mjs";
-import { LIGHT_THEME as THEME } from "#viewer/ring_picture.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Invitation } from "#class/types.d.ts" */

@@ -1,10 +1,10 @@
 // The state of the playground's page.
 
 import type { Player } from "#viewer/playback.mjs";
+import type { DiagramTarget, Overview } from "#viewer/types/cluster.d.ts";
 import type { MenuAction } from "#viewer/types/dom.d.ts";
 import type { Run } from "#viewer/types/model.d.ts";
 import type { RaftPosition } from "#viewer/types/raft.d.ts";
-import type { Overview, RingTarget } from "#viewer/types/ring.d.ts";
 import type { View } from "#viewer/view.mjs";
 import type { Headline } from "../headline.mjs";
 import type {
@@ -76,7 +76,7 @@ export interface RecordedRun {
   answer: RunResponse;
 }
 
-/** How the ring player and the Raft view first show a run. */
+/** How the run player and the Raft view first show a run. */
 export interface DisplayOptions {
   t?: number | null;
   autoplay?: boolean;
@@ -87,13 +87,13 @@ export interface DisplayOptions {
   status?: string;
 }
 
-export interface RingPlayerOptions {
-  getActions(run: Run, target: RingTarget, ms: number): MenuAction[];
+export interface RunPlayerOptions {
+  getActions(run: Run, target: DiagramTarget, ms: number): MenuAction[];
   onBuy(client: number, key: number, ms: number): void;
   onSeek(ms: number): void;
 }
 
-export interface RingPlayer {
+export interface RunPlayer {
   view: View;
   runs: Run[];
   overview: Overview | null;

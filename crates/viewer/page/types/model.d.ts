@@ -2,8 +2,8 @@
 
 import type { StateReplay } from "#viewer/node_state.mjs";
 import type { RaftSteps } from "#viewer/raft_steps.mjs";
+import type { SceneIndex } from "#viewer/types/cluster.d.ts";
 import type { Cell, DropReason, FaultData, Outcome, Role, Site, SpanCategory } from "#viewer/types/data.d.ts";
-import type { SceneIndex } from "#viewer/types/ring.d.ts";
 
 export interface Interval {
   from: number;
@@ -55,7 +55,7 @@ export interface Run {
   safetyViolations: { check: string; at: number }[];
   evidence: Map<number, { check: string; at: number }[]>;
 
-  // Added by `withRingIndexes`.
+  // Added by `withSceneIndexes`.
   messageIndex?: { starts: Float64Array; longest: number };
   scene?: SceneIndex;
 
@@ -68,7 +68,7 @@ export interface Run {
 
   /** Added when the Raft view first shows the run. */
   raftSteps?: RaftSteps;
-  /** The caption of a placeholder, which has only the fields that an empty ring diagram needs. */
+  /** The caption of a placeholder, which has only the fields that an empty cluster diagram needs. */
   note?: string;
 }
 

@@ -1,16 +1,23 @@
-// Tests of the ring diagram as a picture: its contents, its geometry and its markup. They need no browser.
+// Tests of the cluster diagram as a picture: its contents, its geometry and its markup. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findLinkAt, layoutRing, linkAnchor, nodePairs, nodesOf, partitionSegments } from "#viewer/ring_layout.mjs";
-import { describeDiagram, paintRing } from "#viewer/ring_painter.mjs";
-import { describeRing, drawRing, frameAt, LIGHT_THEME } from "#viewer/ring_picture.mjs";
-import { placeholderRun, withRingIndexes } from "#viewer/ring_scene.mjs";
+import {
+  findLinkAt,
+  layoutCluster,
+  linkAnchor,
+  nodePairs,
+  nodesOf,
+  partitionSegments,
+} from "#viewer/cluster_layout.mjs";
+import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
+import { describeCluster, drawCluster, frameAt, LIGHT_THEME } from "#viewer/cluster_picture.mjs";
+import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { shape, toMarkup } from "#viewer/svg_tree.mjs";
 import { readPageData } from "./pages.mjs";
 
-/** @import { RingDiagram } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
 
 const HALF_SLIDE = { width: 620, height: 440, minFontSize: 22 };
 const SLIDE = { ...HALF_SLIDE, width: 1240 };
@@ -18,7 +25,7 @@ const PHONE = { width: 366, height: 176 };
 
 function loadRuns(name) {
   const page = readPageData(name);
-  const runs = page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
+  const runs = page.systems.map((raw, index) => withSceneIndexes(buildRun(page, raw, index)));
   assignFeaturedSale(runs);
   return runs;
 }
@@ -30,7 +37,7 @@ const nodesAt = (run, t) => nodesOf(frameAt(run, t, { speed: 0 }).diagram);
 
 /**
  * Returns a diagram in which every node and client has all that it can show, and all sites are partitioned.
- * @returns {RingDiagram}
+ * @returns {ClusterDiagram}
  */
 function fullDiagram(nodeCounts, names = ["west", "east", "north", "south", "centre"]) {
   const sites = nodeCounts.map((count, site) => ({
@@ -77,7 +84,7 @@ test("the texts of a run are large, inside the picture and clear of each other",
   for (const run of [raft, dual, ...busyRuns, ...otherRuns]) {
     for (let t = 0; t < run.end; t += 500) {
       for (const size of [HALF_SLIDE, SLIDE, PHONE])
-        assertReadable(drawRing(run, t, size), size, `${run.system} at ${t} ms`);
+        assertReadable(drawCluster(run, t, size), size, `${run.system} at ${t} ms`);
     }
   }
 });
@@ -85,7 +92,7 @@ test("the texts of a run are large, inside the picture and clear of each other",
 test("small clusters fit a slide, and larger ones get smaller text", () => {
   const assertFits = (sites, size) => {
     const diagram = fullDiagram(sites.split("+").map(Number));
-    assertReadable(paintRing(diagram, layoutRing(diagram, size), LIGHT_THEME), size, sites);
+    assertReadable(paintCluster(diagram, layoutCluster(diagram, size), LIGHT_THEME), size, sites);
   };
   for (const sites of ["1", "5", "1+3", "2+2", "2+1+1", "2+2+1"]) {
     assertFits(sites, HALF_SLIDE);
@@ -93,13 +100,13 @@ test("small clusters fit a slide, and larger ones get smaller text", () => {
   }
   for (const sites of ["9", "4+0", "3+3+3", "1+1+1+1+1"]) assertFits(sites, PHONE);
 
-  const placeholder = withRingIndexes(placeholderRun("raft", [{ name: "a", nodes: 3, clients: 2 }], 1000, "Running."));
-  assertReadable(drawRing(placeholder, 0, SLIDE), SLIDE, "a placeholder");
+  const placeholder = withSceneIndexes(placeholderRun("raft", [{ name: "a", nodes: 3, clients: 2 }], 1000, "Running."));
+  assertReadable(drawCluster(placeholder, 0, SLIDE), SLIDE, "a placeholder");
 });
 
 test("every partition has a line, which crosses no node", () => {
   for (const sites of [[2], [7], [2, 3], [2, 2, 1]]) {
-    const layout = layoutRing(fullDiagram(sites), HALF_SLIDE);
+    const layout = layoutCluster(fullDiagram(sites), HALF_SLIDE);
     const nodes = [...layout.nodes.keys()];
     // Each bit of `split` gives the side of one node.
     for (let split = 1; split < 2 ** nodes.length - 1; split++) {
@@ -117,7 +124,7 @@ test("every partition has a line, which crosses no node", () => {
 
 test("the west is on the left, whichever site comes first", () => {
   for (const names of ["west east", "east west"]) {
-    const { sites } = layoutRing(fullDiagram([3, 2], names.split(" ")), HALF_SLIDE);
+    const { sites } = layoutCluster(fullDiagram([3, 2], names.split(" ")), HALF_SLIDE);
     assert.equal(sites.find(({ site }) => site.name === "west").column.outward, -1);
   }
 });
@@ -125,11 +132,11 @@ test("the west is on the left, whichever site comes first", () => {
 test("a link can be selected and labelled", () => {
   const diagram = fullDiagram([2, 3]);
   diagram.linkLabels = [{ link: [0, 10], text: "40 ms", tone: "grey" }];
-  const layout = layoutRing(diagram, HALF_SLIDE);
+  const layout = layoutCluster(diagram, HALF_SLIDE);
 
   assert.deepEqual(findLinkAt(layout, linkAnchor(layout, [0, 11])), [0, 11]);
   assert.equal(findLinkAt(layout, { x: 2, y: 2 }), null);
-  assert.match(toMarkup(paintRing(diagram, layout, LIGHT_THEME)), />40 ms</);
+  assert.match(toMarkup(paintCluster(diagram, layout, LIGHT_THEME)), />40 ms</);
   assert.match(describeDiagram(diagram), /Between n0 and n10: 40 ms/);
 });
 
@@ -143,13 +150,13 @@ test("the old leader counts 2 of 5 until it steps down, and the new one commits 
 });
 
 test("the description has the sides, roles, logs and receipts", () => {
-  assert.match(describeRing(raft, 9000), /^A partition separates these sides: n1 and n2; n3, n4 and n5\./);
+  assert.match(describeCluster(raft, 9000), /^A partition separates these sides: n1 and n2; n3, n4 and n5\./);
   assert.match(
-    describeRing(raft, 9000),
+    describeCluster(raft, 9000),
     /n1, leader, term 1; log: 14A Cem, 14C Ana \(uncommitted\).*Ben has a receipt/,
   );
-  assert.doesNotMatch(describeRing(raft, 8000), /Ben|deleted/);
-  assert.match(describeRing(dual, 14_000), /14C Ana \(deleted\), 14C Ben\. Ana has an invalid receipt for 14C/);
+  assert.doesNotMatch(describeCluster(raft, 8000), /Ben|deleted/);
+  assert.match(describeCluster(dual, 14_000), /14C Ana \(deleted\), 14C Ben\. Ana has an invalid receipt for 14C/);
 });
 
 test("the standby is labelled under dual-primary only", () => {
@@ -171,7 +178,7 @@ test("a still frame shows an event in full at its time, and not before", () => {
 test("a frame depends only on the time, not on earlier frames", () => {
   const times = [0, 2060, 4300, 8545, 9700, 13_000];
   for (const run of [raft, dual, ...busyRuns]) {
-    const draw = (t) => toMarkup(drawRing(run, t, { ...HALF_SLIDE, speed: 0.2 }));
+    const draw = (t) => toMarkup(drawCluster(run, t, { ...HALF_SLIDE, speed: 0.2 }));
     const forwards = times.map(draw);
     assert.deepEqual(times.toReversed().map(draw).toReversed(), forwards);
     assert.equal(new Set(forwards).size, times.length, "frames at different times differ");

@@ -1,11 +1,12 @@
-// The ring player at the top of the playground: ring diagrams, playback controls, and the action menu of nodes and
+// The run player at the top of the playground: cluster diagrams, playback controls, and the action menu of nodes and
 // links.
+
+import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { createOverview } from "#viewer/overview.mjs";
 import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes } from "#viewer/playback_speed.mjs";
-import { placeholderRun, withRingIndexes } from "#viewer/ring_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";
@@ -15,9 +16,9 @@ import { findMoments } from "./story_moments.mjs";
 /** @import { PageData } from "#viewer/types/data.d.ts" */
 /** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { RingTarget } from "#viewer/types/ring.d.ts" */
+/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
 /** @import { RunResponse } from "./types/engine.d.ts" */
-/** @import { PlaygroundElements, RingPlayer, RingPlayerOptions } from "./types/page.d.ts" */
+/** @import { PlaygroundElements, RunPlayer, RunPlayerOptions } from "./types/page.d.ts" */
 
 export { isMotionAllowed };
 
@@ -30,7 +31,7 @@ const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.
 export async function decodeRuns(response) {
   /** @type {PageData} */
   const page = JSON.parse(await inflate(response.viewer_data));
-  return page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
+  return page.systems.map((raw, index) => withSceneIndexes(buildRun(page, raw, index)));
 }
 
 /**
@@ -57,70 +58,70 @@ export function commonEventPrefix({ events: a }, { events: b }) {
 const HASH_FIELDS = new Set(["payload", "outcome", "state"]);
 
 /**
- * Creates the ring player.
+ * Creates the run player.
  *
  * `getActions(run, target, ms)` returns the actions on a node or link as `{ label, act }`. `onBuy(client, key, ms)` is
  * called when the user makes a customer request a seat. `onSeek(ms)` is called whenever playback or seeking stops.
- * @param {RingPlayerOptions} options
+ * @param {RunPlayerOptions} options
  */
-export function createRingPlayer({ getActions, onBuy, onSeek }) {
+export function createRunPlayer({ getActions, onBuy, onSeek }) {
   const play = byId("play");
   const slow = byId("slow");
   const time = byId("time");
   const now = byId("now");
   const all = byId("all-messages");
 
-  const ringPlayer = /** @type {RingPlayer} */ ({
+  const runPlayer = /** @type {RunPlayer} */ ({
     view: new View(1),
     runs: [],
     overview: null,
     steps: null,
     moments: [],
   });
-  ringPlayer.player = new Player(ringPlayer.view, { highlights: [], endTime: Infinity }, () => {
-    play.textContent = ringPlayer.player.playing ? "Pause" : "Play";
-    if (ringPlayer.player.playing) ringPlayer.headline.skip(ringPlayer.view.t);
-    else onSeek(ringPlayer.view.t);
+  runPlayer.player = new Player(runPlayer.view, { highlights: [], endTime: Infinity }, () => {
+    play.textContent = runPlayer.player.playing ? "Pause" : "Play";
+    if (runPlayer.player.playing) runPlayer.headline.skip(runPlayer.view.t);
+    else onSeek(runPlayer.view.t);
   });
-  ringPlayer.headline = new Headline(() => ringPlayer.player.start());
+  runPlayer.headline = new Headline(() => runPlayer.player.start());
 
   const updateClock = () => {
-    time.value = String(Math.round(ringPlayer.view.t));
-    now.textContent = `${(ringPlayer.view.t / 1000).toFixed(3)} s`;
+    time.value = String(Math.round(runPlayer.view.t));
+    now.textContent = `${(runPlayer.view.t / 1000).toFixed(3)} s`;
     time.setAttribute("aria-valuetext", now.textContent);
   };
   /** @param {View} view */
   const follow = (view) =>
     view.onChange(() => {
-      ringPlayer.overview?.invalidate();
-      ringPlayer.headline.follow(view.t);
+      runPlayer.overview?.invalidate();
+      runPlayer.headline.follow(view.t);
       updateClock();
     });
   /** @param {number} client */
   const buy = (client) => {
-    const ms = Math.ceil(ringPlayer.view.t);
-    ringPlayer.player.stop();
-    onBuy(client, seatOnSaleAt(ringPlayer.runs, ms), ms);
+    const ms = Math.ceil(runPlayer.view.t);
+    runPlayer.player.stop();
+    onBuy(client, seatOnSaleAt(runPlayer.runs, ms), ms);
   };
   /**
    * @param {Run} run
-   * @param {RingTarget} target
+   * @param {DiagramTarget} target
    * @param {Point} position
    */
   const onSelect = (run, target, position) => {
     if (target.client !== undefined) return buy(target.client);
-    const actions = getActions(run, target, Math.ceil(ringPlayer.view.t));
-    if (actions.length) openMenu(ringPlayer, actions, targetName(run, target), position);
+    const actions = getActions(run, target, Math.ceil(runPlayer.view.t));
+    if (actions.length) openMenu(runPlayer, actions, targetName(run, target), position);
   };
 
   /** Makes an available customer request a seat, at the site whose name starts with `letter`. */
-  ringPlayer.buyAt = (letter) => {
-    const [run] = ringPlayer.runs;
+  runPlayer.buyAt = (letter) => {
+    const [run] = runPlayer.runs;
     const site =
       run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
     if (site) {
       buy(
-        site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0],
+        site.clients.find((client) => isClientAvailable(runPlayer.runs, client, runPlayer.view.t)) ?? site.clients[0],
       );
     }
   };
@@ -129,24 +130,24 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
    * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
    * question applies to these runs, asks the question first.
    */
-  ringPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
+  runPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
     closeMenu();
-    ringPlayer.player.stop();
+    runPlayer.player.stop();
 
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const isPlaceholder = runs.some(({ note }) => note);
-    Object.assign(ringPlayer, { runs, view, steps: null });
-    ringPlayer.overview = createOverview(byId("opening"), {
+    Object.assign(runPlayer, { runs, view, steps: null });
+    runPlayer.overview = createOverview(byId("opening"), {
       title,
       runs,
       view,
       seat,
       onSelect: isPlaceholder ? null : onSelect,
-      heading: ringPlayer.headline.container,
+      heading: runPlayer.headline.container,
     });
-    const { highlights, endTime } = ringPlayer.overview;
-    Object.assign(ringPlayer.player, { view, highlights, endTime });
-    ringPlayer.moments = isPlaceholder ? [] : findMoments(runs, ringPlayer.overview);
+    const { highlights, endTime } = runPlayer.overview;
+    Object.assign(runPlayer.player, { view, highlights, endTime });
+    runPlayer.moments = isPlaceholder ? [] : findMoments(runs, runPlayer.overview);
 
     time.max = String(Math.ceil(view.end));
     view.set({
@@ -154,29 +155,29 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
       speed: selectedSpeed(),
       routine: isPressed(all),
     });
-    ringPlayer.headline.show(runs, title, { endTime: Math.min(endTime, view.end), t: view.t, isAsking });
+    runPlayer.headline.show(runs, title, { endTime: Math.min(endTime, view.end), t: view.t, isAsking });
     follow(view);
-    ringPlayer.overview.fit();
+    runPlayer.overview.fit();
     updateClock();
-    if (autoplay && !isPlaceholder && !ringPlayer.headline.isAsking) ringPlayer.player.start();
+    if (autoplay && !isPlaceholder && !runPlayer.headline.isAsking) runPlayer.player.start();
   };
 
   /** Shows the hosts of runs that have not finished yet. */
-  ringPlayer.showPlaceholder = (title, sites, systems, end, note) =>
-    ringPlayer.show(
+  runPlayer.showPlaceholder = (title, sites, systems, end, note) =>
+    runPlayer.show(
       title,
-      systems.map((system) => withRingIndexes(placeholderRun(system, sites, end, note))),
+      systems.map((system) => withSceneIndexes(placeholderRun(system, sites, end, note))),
     );
 
-  ringPlayer.step = (direction) => {
-    ringPlayer.steps ??= stepTimes(ringPlayer.runs);
-    ringPlayer.seek(adjacentStepTime(ringPlayer.steps, ringPlayer.view.t, direction));
+  runPlayer.step = (direction) => {
+    runPlayer.steps ??= stepTimes(runPlayer.runs);
+    runPlayer.seek(adjacentStepTime(runPlayer.steps, runPlayer.view.t, direction));
   };
 
-  ringPlayer.seek = (t) => {
-    ringPlayer.player.stop();
-    ringPlayer.headline.skip(t);
-    ringPlayer.view.go(t);
+  runPlayer.seek = (t) => {
+    runPlayer.player.stop();
+    runPlayer.headline.skip(t);
+    runPlayer.view.go(t);
     onSeek(t);
   };
 
@@ -185,34 +186,34 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
   const selectedSpeed = () => (isPressed(slow) ? SLOW_MOTION_SPEED : null);
   all.onclick = () => {
     all.setAttribute("aria-pressed", String(!isPressed(all)));
-    ringPlayer.view.set({ routine: isPressed(all) });
+    runPlayer.view.set({ routine: isPressed(all) });
   };
-  play.onclick = () => ringPlayer.player.toggle();
+  play.onclick = () => runPlayer.player.toggle();
   slow.onclick = () => {
     slow.setAttribute("aria-pressed", String(!selectedSpeed()));
-    ringPlayer.view.set({ speed: selectedSpeed() });
-    ringPlayer.player.start();
+    runPlayer.view.set({ speed: selectedSpeed() });
+    runPlayer.player.start();
   };
-  byId("previous").onclick = () => goToPreviousMoment(ringPlayer);
-  byId("next").onclick = () => playToNextMoment(ringPlayer);
-  byId("step-back").onclick = () => ringPlayer.step(-1);
-  byId("step").onclick = () => ringPlayer.step(1);
+  byId("previous").onclick = () => goToPreviousMoment(runPlayer);
+  byId("next").onclick = () => playToNextMoment(runPlayer);
+  byId("step-back").onclick = () => runPlayer.step(-1);
+  byId("step").onclick = () => runPlayer.step(1);
   time.oninput = () => {
     // Read the slider first, because stopping playback resets it to the current time.
     const t = Number(time.value);
-    ringPlayer.player.stop();
-    ringPlayer.headline.skip(t);
-    ringPlayer.view.go(t);
+    runPlayer.player.stop();
+    runPlayer.headline.skip(t);
+    runPlayer.view.go(t);
   };
-  time.onchange = () => onSeek(ringPlayer.view.t);
-  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => ringPlayer.overview?.fit());
-  document.addEventListener("keydown", (event) => handleKey(event, ringPlayer));
-  return ringPlayer;
+  time.onchange = () => onSeek(runPlayer.view.t);
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => runPlayer.overview?.fit());
+  document.addEventListener("keydown", (event) => handleKey(event, runPlayer));
+  return runPlayer;
 }
 
 /**
  * Plays to the next moment. If playback is already on its way to a moment, it first skips to that one.
- * @param {RingPlayer} ringPlayer
+ * @param {RunPlayer} runPlayer
  */
 function playToNextMoment({ player, view, moments, seek }) {
   if (player.target !== null) seek(player.target);
@@ -224,7 +225,7 @@ function playToNextMoment({ player, view, moments, seek }) {
   else seek(next);
 }
 
-/** @param {RingPlayer} ringPlayer */
+/** @param {RunPlayer} runPlayer */
 function goToPreviousMoment({ player, view, moments, seek }) {
   const previous = moments.findLast((t) => t < view.t) ?? playbackStartTime(player.highlights);
   if (previous < view.t) seek(previous);
@@ -246,20 +247,20 @@ function isPlayerKey({ key, target, ctrlKey, metaKey, altKey }) {
 
 /**
  * @param {KeyboardEvent} event
- * @param {RingPlayer} ringPlayer
+ * @param {RunPlayer} runPlayer
  */
-function handleKey(event, ringPlayer) {
+function handleKey(event, runPlayer) {
   if (event.key === "Escape") closeMenu();
   if (!isPlayerKey(event)) return;
 
-  if (/^[1-4]$/.test(event.key)) return ringPlayer.headline.choose(Number(event.key) - 1);
-  if (/^[a-z]$/.test(event.key)) return ringPlayer.buyAt(event.key);
+  if (/^[1-4]$/.test(event.key)) return runPlayer.headline.choose(Number(event.key) - 1);
+  if (/^[a-z]$/.test(event.key)) return runPlayer.buyAt(event.key);
   const act = {
-    " ": () => ringPlayer.player.toggle(),
-    ArrowRight: () => ringPlayer.step(1),
-    ArrowLeft: () => ringPlayer.step(-1),
-    PageDown: () => playToNextMoment(ringPlayer),
-    PageUp: () => goToPreviousMoment(ringPlayer),
+    " ": () => runPlayer.player.toggle(),
+    ArrowRight: () => runPlayer.step(1),
+    ArrowLeft: () => runPlayer.step(-1),
+    PageDown: () => playToNextMoment(runPlayer),
+    PageUp: () => goToPreviousMoment(runPlayer),
   }[event.key];
   if (!act) return;
 
@@ -272,27 +273,27 @@ function handleKey(event, ringPlayer) {
 
 /**
  * @param {Run} run
- * @param {RingTarget} target
+ * @param {DiagramTarget} target
  */
 const targetName = (run, { node, link }) => (link ? `the link ${link.map(run.name).join(" \u2013 ")}` : run.name(node));
 
 /**
  * The playback state and the focus at the time the menu opened, which are restored when it closes.
- * @type {{ ringPlayer: RingPlayer, wasPlaying: boolean, focus: HTMLElement | null } | null}
+ * @type {{ runPlayer: RunPlayer, wasPlaying: boolean, focus: HTMLElement | null } | null}
  */
 let menuState = null;
 
 /**
- * @param {RingPlayer} ringPlayer
+ * @param {RunPlayer} runPlayer
  * @param {MenuAction[]} actions
  * @param {string} title
  * @param {Point} position
  */
-function openMenu(ringPlayer, actions, title, position) {
+function openMenu(runPlayer, actions, title, position) {
   closeMenu();
   const focus = /** @type {HTMLElement | null} */ (document.activeElement);
-  menuState = { ringPlayer, wasPlaying: ringPlayer.player.playing, focus };
-  ringPlayer.player.stop();
+  menuState = { runPlayer, wasPlaying: runPlayer.player.playing, focus };
+  runPlayer.player.stop();
 
   const menu = byId("acts");
   const buttons = actions.map(({ label, act }) =>
@@ -326,11 +327,11 @@ function openMenu(ringPlayer, actions, title, position) {
 
 function closeMenu() {
   if (!menuState) return;
-  const { ringPlayer, wasPlaying, focus } = menuState;
+  const { runPlayer, wasPlaying, focus } = menuState;
   menuState = null;
   byId("acts").hidden = true;
   focus?.focus?.({ preventScroll: true });
-  if (wasPlaying) ringPlayer.player.start();
+  if (wasPlaying) runPlayer.player.start();
 }
 
 document.addEventListener("pointerdown", ({ target }) => {

@@ -1,10 +1,10 @@
-// What the ring diagrams derive from a run: its scenes, captions and playback.
+// What the cluster diagrams derive from a run: its scenes, captions and playback.
 
 import type { StateReplay } from "#viewer/node_state.mjs";
+import type { DiagramEntry } from "#viewer/types/cluster_diagram.d.ts";
 import type { DirectedLink } from "#viewer/types/data.d.ts";
 import type { Point } from "#viewer/types/dom.d.ts";
 import type { Downtime, Interval, Message, Operation, RoleSpan, Run, VoteCount } from "#viewer/types/model.d.ts";
-import type { RingEntry } from "#viewer/types/ring_diagram.d.ts";
 import type { View } from "#viewer/view.mjs";
 
 /** The lookup tables of a run from which its scenes are computed. */
@@ -36,7 +36,7 @@ export interface LogIndex {
   highestIndex: number;
 }
 
-export interface LogRecord extends Pick<RingEntry, "state" | "index" | "term"> {
+export interface LogRecord extends Pick<DiagramEntry, "state" | "index" | "term"> {
   operation: Operation | undefined;
 }
 
@@ -169,13 +169,13 @@ export type Claim<Kinds extends ClaimKind = ClaimKind> = {
 export type ClaimSentences = { [Kind in ClaimKind]: [Tone, (claim: Claim<Kind>, run: Run) => string] };
 
 /** A part of the diagram. One field is set. */
-export interface RingTarget {
+export interface DiagramTarget {
   node?: number;
   link?: number[];
   client?: number;
 }
 
-export type SelectOnRing = (run: Run, target: RingTarget, position: Point) => void;
+export type SelectOnDiagram = (run: Run, target: DiagramTarget, position: Point) => void;
 
 export interface FrameOptions {
   /** Simulated time per unit of real time. At 0, everything that has happened is fully drawn, and nothing later. */
@@ -195,7 +195,7 @@ export interface OverviewOptions {
   runs: Run[];
   view: View;
   seat?: number;
-  onSelect?: SelectOnRing | null;
+  onSelect?: SelectOnDiagram | null;
   heading?: HTMLElement;
 }
 

@@ -1,10 +1,10 @@
-// Paints a node of the ring diagram with its crown, counter and log. Lengths are in multiples of the font size.
-import { boxAround, centreOf, nodesOf, TABLE_WIDTHS } from "#viewer/ring_layout.mjs";
-import { badge, crown, dashes, label, strikeThrough } from "#viewer/ring_shapes.mjs";
+// Paints a node of the cluster diagram with its crown, counter and log. Lengths are in multiples of the font size.
+import { boxAround, centreOf, nodesOf, TABLE_WIDTHS } from "#viewer/cluster_layout.mjs";
+import { badge, crown, dashes, label, strikeThrough } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @import { Paint, RingEntry, RingNode, RingRow } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { Paint, DiagramEntry, DiagramNode, DiagramRow } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** The number of lines beside a node. Each holds one entry with a text, or several cells. */
 export const LOG_LINES = 3;
@@ -14,12 +14,12 @@ const COUNTER = { width: 4.4, height: 1.2 };
 /** The tints of terms. None is red, and all suit both themes. */
 const TERM_COLOURS = ["#9aa5b5", "#56b4e9", "#f0c83c", "#3cbf91", "#b48be0", "#f09a4a", "#6f8ff0", "#a5c94f"];
 
-/** @param {RingEntry} entry */
+/** @param {DiagramEntry} entry */
 const isDeleted = ({ state }) => state === "deleted";
 
 /**
  * @param {Paint} paint
- * @param {RingNode} node
+ * @param {DiagramNode} node
  */
 export function paintNode(paint, node) {
   const { diagram, layout } = paint;
@@ -40,7 +40,7 @@ export function paintNode(paint, node) {
 
 /**
  * @param {Paint} paint
- * @param {RingRow} row
+ * @param {DiagramRow} row
  */
 function placePartsInStack({ em }, { body, side }) {
   const { x, y } = centreOf(body);
@@ -56,8 +56,8 @@ function placePartsInStack({ em }, { body, side }) {
 
 /**
  * @param {Paint} paint
- * @param {RingRow} row
- * @param {RingEntry[]} log
+ * @param {DiagramRow} row
+ * @param {DiagramEntry[]} log
  */
 function placePartsInLine(paint, row, log) {
   const { em } = paint;
@@ -74,7 +74,7 @@ function placePartsInLine(paint, row, log) {
 
 /**
  * @param {Paint} paint
- * @param {RingNode} node
+ * @param {DiagramNode} node
  * @param {Box} body
  * @param {{ name: Box, detail: Box }} parts
  */
@@ -91,7 +91,7 @@ function paintBody(paint, node, body, parts) {
 
 /**
  * @param {Paint} paint
- * @param {RingNode} node
+ * @param {DiagramNode} node
  */
 function nodeColours({ theme }, { role = "follower", fault }) {
   if (fault) return { fill: theme.well, stroke: theme.bad, text: theme.bad };
@@ -103,8 +103,8 @@ function nodeColours({ theme }, { role = "follower", fault }) {
 /**
  * Paints one entry per line or, for cells, a line each for the last index, the entries and the deleted entries.
  * @param {Paint} paint
- * @param {RingRow} row
- * @param {RingEntry[]} log
+ * @param {DiagramRow} row
+ * @param {DiagramEntry[]} log
  */
 function paintNewestEntries(paint, { side, y }, log) {
   const { em, theme } = paint;
@@ -132,7 +132,7 @@ function paintNewestEntries(paint, { side, y }, log) {
 /**
  * Paints as many square cells as fit into a box.
  * @param {Paint} paint
- * @param {RingEntry[]} entries
+ * @param {DiagramEntry[]} entries
  * @param {Box} box
  */
 function paintCells(paint, entries, box) {
@@ -144,7 +144,7 @@ function paintCells(paint, entries, box) {
 /**
  * Returns the cell of a log index in a table.
  * @param {Paint} paint
- * @param {RingRow} row
+ * @param {DiagramRow} row
  * @param {number} index
  */
 function tableCell({ em }, { side, y }, index) {
@@ -155,7 +155,7 @@ function tableCell({ em }, { side, y }, index) {
 /**
  * Returns the space for deleted entries in a table. They cannot stay at their indexes, which other entries take.
  * @param {Paint} paint
- * @param {RingRow} row
+ * @param {DiagramRow} row
  */
 function deletedColumn(paint, row) {
   const afterLog = tableCell(paint, row, paint.diagram.logColumns + 1);
@@ -165,8 +165,8 @@ function deletedColumn(paint, row) {
 
 /**
  * @param {Paint} paint
- * @param {RingRow} row
- * @param {RingEntry[]} log
+ * @param {DiagramRow} row
+ * @param {DiagramEntry[]} log
  */
 function paintWholeLog(paint, row, log) {
   const stored = log.filter((entry) => !isDeleted(entry));
@@ -197,7 +197,7 @@ export function paintTableHeadings(paint) {
 
 /**
  * @param {Paint} paint
- * @param {RingEntry} entry
+ * @param {DiagramEntry} entry
  * @param {Box} box
  */
 function paintEntry(paint, entry, box) {
@@ -217,7 +217,7 @@ function paintEntry(paint, entry, box) {
 
 /**
  * @param {Paint} paint
- * @param {RingEntry} entry
+ * @param {DiagramEntry} entry
  */
 function entryColours({ theme, em }, { text, term, state, isMuted }) {
   if (state === "deleted") return { ink: theme.bad, stroke: theme.bad, fill: theme.bad, "fill-opacity": 0.08 };

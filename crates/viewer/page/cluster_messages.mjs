@@ -1,10 +1,10 @@
-// Chooses the messages that the ring diagram shows at a given time, and how far each has travelled.
-import { isShownOnRing } from "#viewer/ring_scene.mjs";
+// Chooses the messages that the cluster diagram shows at a given time, and how far each has travelled.
+import { isShownOnDiagram } from "#viewer/cluster_scene.mjs";
 import { carriesReceipt } from "#viewer/seat_sale.mjs";
 import { itemsInRange } from "#viewer/timeline_layout.mjs";
 
 /** @import { Message, Run } from "#viewer/types/model.d.ts" */
-/** @import { RingMessage } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { DiagramMessage } from "#viewer/types/cluster_diagram.d.ts" */
 
 /**
  * Returns the messages in flight. If one takes less than `flightMs`, its animation starts before it was sent. The
@@ -12,14 +12,14 @@ import { itemsInRange } from "#viewer/timeline_layout.mjs";
  * @param {Run} run
  * @param {number} t
  * @param {{ flightMs: number, showsAllMessages?: boolean }} options
- * @returns {RingMessage[]}
+ * @returns {DiagramMessage[]}
  */
 export function messagesAt(run, t, { flightMs, showsAllMessages }) {
   const { starts, longest } = run.messageIndex;
   const nearby = itemsInRange(run.messages, starts, longest, t - 2 * flightMs, t + flightMs, ({ end }) => end);
 
   return nearby.flatMap((message) => {
-    if (!showsAllMessages && !isShownOnRing(run, message)) return [];
+    if (!showsAllMessages && !isShownOnDiagram(run, message)) return [];
 
     const flight = flightAt(message, t, flightMs);
     if (!flight || isCrowded(run, message, flightMs)) return [];
@@ -63,7 +63,7 @@ function flightAt({ sent, end, delivery }, t, flightMs) {
  */
 function isCrowded(run, message, flightMs) {
   const previous = run.scene.previousOnRoute.get(message);
-  if (!previous || (run.scene.featured && isShownOnRing(run, message))) return false;
+  if (!previous || (run.scene.featured && isShownOnDiagram(run, message))) return false;
 
   const duration = Math.max(flightMs, message.delivery === "dropped" ? 0 : message.end - message.sent);
   const interval = 2 ** Math.ceil(Math.log2(2 * duration));
@@ -73,7 +73,7 @@ function isCrowded(run, message, flightMs) {
 /**
  * @param {Run} run
  * @param {Message} message
- * @returns {RingMessage["kind"]}
+ * @returns {DiagramMessage["kind"]}
  */
 function kindOf({ scene }, message) {
   if (message.isRoutine) return "routine";

@@ -1,9 +1,10 @@
-// The logs that the ring diagram shows. For a system without a replicated log, these are the writes that a node applied.
+// The logs that the cluster diagram shows. For a system without a replicated log, these are the writes that a node
+// applied.
 import { requestIdOf } from "#viewer/decode.mjs";
 import { isSameEntry, StateReplay } from "#viewer/node_state.mjs";
 
 /** @import { Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { LogIndex, LogRecord } from "#viewer/types/ring.d.ts" */
+/** @import { LogIndex, LogRecord } from "#viewer/types/cluster.d.ts" */
 
 /** The number of entries at the end of a log that are considered, except in a sale. */
 export const MAX_LOG_ENTRIES = 16;

@@ -1,16 +1,16 @@
-// Computes the contents of the ring diagram at a given time, as a pure function of the recorded run.
+// Computes the contents of the cluster diagram at a given time, as a pure function of the recorded run.
 import { claimsOf, renderClaim } from "#viewer/captions.mjs";
+import { indexLogs, logAt } from "#viewer/cluster_logs.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
 import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
-import { indexLogs, logAt } from "#viewer/ring_logs.mjs";
 import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
 import { saleSceneAt } from "#viewer/sale_scene.mjs";
 import { indexSale, isSaleMessage, isSold } from "#viewer/seat_sale.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { Cluster, DoubleSale, NodeStatus, Scene, SceneIndex, Ticket } from "#viewer/types/ring.d.ts" */
+/** @import { Cluster, DoubleSale, NodeStatus, Scene, SceneIndex, Ticket } from "#viewer/types/cluster.d.ts" */
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
@@ -20,10 +20,10 @@ const MIN_CONFLICT_DISPLAY_MS = 900;
 const MAX_NAMED_SEATS = 3;
 
 /**
- * Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`.
+ * Builds the lookup tables that the cluster diagram needs and attaches them to `run`. Returns `run`.
  * @param {Run} run
  */
-export function withRingIndexes(run) {
+export function withSceneIndexes(run) {
   run.messageIndex ??= indexMessages(run.messages);
   run.scene ??= indexScene(run);
   return run;
@@ -74,7 +74,7 @@ function indexScene(run) {
  * @param {Run} run
  * @param {Message} message
  */
-export const isShownOnRing = ({ scene }, message) =>
+export const isShownOnDiagram = ({ scene }, message) =>
   scene.featured ? isSaleMessage(scene, message) : !message.isRoutine;
 
 /**

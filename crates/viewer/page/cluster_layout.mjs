@@ -1,10 +1,10 @@
-// Geometry of the ring diagram. The sites surround the links in two columns, and each node and client has a row of its
-// own, with its log or name on the outside. Links and messages stay between the columns, so they never cover a text.
-// Constants are in multiples of the font size.
+// Geometry of the cluster diagram. The sites surround the links in two columns, and each node and client has a row of
+// its own, with its log or name on the outside. Links and messages stay between the columns, so they never cover a
+// text. Constants are in multiples of the font size.
 
 /** @import { Box, Point } from "#viewer/types/dom.d.ts" */
-/** @import { Curve, RingColumn, RingDiagram, RingLayout } from "#viewer/types/ring_diagram.d.ts" */
-/** @import { RingRow, RingSite, RingSize } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { Curve, DiagramColumn, ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramRow, ClusterSite, DiagramSize } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** Font sizes in pixels: the default size below which clients are omitted, and the largest size. */
 const FONT_SIZE = { comfortable: 16, max: 32 };
@@ -26,7 +26,7 @@ const MAX_STRETCH = 1.4;
 
 /**
  * Returns the nodes of all sites.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  */
 export const nodesOf = ({ sites }) => sites.flatMap(({ nodes }) => nodes);
 
@@ -58,9 +58,9 @@ const boxBetween = (a, b, y, height) => ({ x: Math.min(a, b), y, width: Math.abs
 
 /**
  * Distributes the sites over the columns, from left to right, and keeps at most `maxClients` clients of each.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  * @param {number} maxClients
- * @returns {RingSite[][]}
+ * @returns {ClusterSite[][]}
  */
 function assignColumns(diagram, maxClients) {
   const sites = diagram.sites.map((site) => ({ ...site, clients: (site.clients ?? []).slice(0, maxClients) }));
@@ -72,7 +72,7 @@ function assignColumns(diagram, maxClients) {
     return [[{ ...site, nodes: site.nodes.slice(0, half) }], [{ ...site, nodes: site.nodes.slice(half), clients: [] }]];
   }
 
-  /** @type {RingSite[][]} */
+  /** @type {ClusterSite[][]} */
   const columns = [[], []];
   for (const site of sites) {
     const [first, second] = columns.map((column) => column.length + nodesOf({ sites: column }).length);
@@ -82,13 +82,13 @@ function assignColumns(diagram, maxClients) {
   return isMirrored ? columns.toReversed() : columns;
 }
 
-/** @param {RingDiagram} diagram */
+/** @param {ClusterDiagram} diagram */
 const nodeSize = ({ logColumns }) => (logColumns ? TABLE_NODE : NODE);
 
 /**
  * Returns the smallest height of a column.
- * @param {RingDiagram} diagram
- * @param {RingSite[]} sites
+ * @param {ClusterDiagram} diagram
+ * @param {ClusterSite[]} sites
  */
 function columnHeight(diagram, sites) {
   let height = (sites.length - 1) * SITE_GAP;
@@ -100,7 +100,7 @@ function columnHeight(diagram, sites) {
 
 /**
  * Returns the height that a diagram needs, in multiples of the font size.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  * @param {number} [maxClients]
  */
 export const requiredHeight = (diagram, maxClients = 1) =>
@@ -108,7 +108,7 @@ export const requiredHeight = (diagram, maxClients = 1) =>
 
 /**
  * Returns the width that a diagram needs, and the largest that it can use.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  */
 function widthRange(diagram) {
   if (diagram.logColumns) {
@@ -125,11 +125,11 @@ function widthRange(diagram) {
 /**
  * Places the sites, nodes and clients. Positions depend on their numbers but not on their state, so nothing moves
  * during playback.
- * @param {RingDiagram} diagram
- * @param {RingSize} size
- * @returns {RingLayout}
+ * @param {ClusterDiagram} diagram
+ * @param {DiagramSize} size
+ * @returns {ClusterLayout}
  */
-export function layoutRing(diagram, { width, height, minFontSize = FONT_SIZE.comfortable }) {
+export function layoutCluster(diagram, { width, height, minFontSize = FONT_SIZE.comfortable }) {
   const widths = widthRange(diagram);
   const largestFont = Math.min(Math.max(FONT_SIZE.max, minFontSize), width / widths.min);
   const availableHeight = height / Math.min(minFontSize, largestFont);
@@ -145,7 +145,7 @@ export function layoutRing(diagram, { width, height, minFontSize = FONT_SIZE.com
   const bounds = boxAround({ x: width / 2, y: height / 2 }, Math.min(width, widths.max * em), required * em * stretch);
 
   const middle = diagram.logColumns ? bounds.x : width / 2;
-  /** @type {RingLayout} */
+  /** @type {ClusterLayout} */
   const layout = { em, bounds, middle, sites: [], nodes: new Map(), clients: new Map() };
   const columns = measureColumns(diagram, layout);
   for (const [index, sites] of assignColumns(diagram, maxClients).entries()) {
@@ -162,9 +162,9 @@ export function layoutRing(diagram, { width, height, minFontSize = FONT_SIZE.com
 }
 
 /**
- * @param {RingDiagram} diagram
- * @param {RingLayout} layout
- * @returns {RingColumn[]}
+ * @param {ClusterDiagram} diagram
+ * @param {ClusterLayout} layout
+ * @returns {DiagramColumn[]}
  */
 function measureColumns(diagram, { em, bounds, middle }) {
   if (diagram.logColumns) {
@@ -183,10 +183,10 @@ function measureColumns(diagram, { em, bounds, middle }) {
 
 /**
  * Adds the sites of a column to the layout. The rows of clients grow by `stretch`, and the nodes share the rest.
- * @param {RingDiagram} diagram
- * @param {RingLayout} layout
- * @param {RingColumn} column
- * @param {RingSite[]} sites
+ * @param {ClusterDiagram} diagram
+ * @param {ClusterLayout} layout
+ * @param {DiagramColumn} column
+ * @param {ClusterSite[]} sites
  * @param {number} stretch
  */
 function placeSites(diagram, layout, column, sites, stretch) {
@@ -221,12 +221,12 @@ function placeSites(diagram, layout, column, sites, stretch) {
 }
 
 /**
- * @param {RingColumn} column
+ * @param {DiagramColumn} column
  * @param {number} top
  * @param {number} height
  * @param {typeof NODE} size
  * @param {number} em
- * @returns {RingRow}
+ * @returns {DiagramRow}
  */
 function placeRow(column, top, height, size, em) {
   const { port, outer, outward } = column;
@@ -246,9 +246,9 @@ function placeRow(column, top, height, size, em) {
 
 /**
  * Returns the path between two rows. Within a column, it is an arc whose depth grows with the distance.
- * @param {RingLayout} layout
- * @param {RingRow} from
- * @param {RingRow} to
+ * @param {ClusterLayout} layout
+ * @param {DiagramRow} from
+ * @param {DiagramRow} to
  * @returns {Curve}
  */
 export function curveBetween({ bounds, middle }, from, to) {
@@ -260,7 +260,7 @@ export function curveBetween({ bounds, middle }, from, to) {
 
 /**
  * Returns the path of the link between two nodes.
- * @param {RingLayout} layout
+ * @param {ClusterLayout} layout
  * @param {number[]} link
  */
 export const linkCurve = (layout, [a, b]) => curveBetween(layout, layout.nodes.get(a), layout.nodes.get(b));
@@ -280,7 +280,7 @@ export function pointOnCurve(curve, fraction) {
 
 /**
  * Returns the position of a link's cross or button. Links between the columns intersect at their centres.
- * @param {RingLayout} layout
+ * @param {ClusterLayout} layout
  * @param {number[]} link
  */
 export function linkAnchor(layout, link) {
@@ -290,7 +290,7 @@ export function linkAnchor(layout, link) {
 
 /**
  * Returns the link that is nearest to a point, or null if none is near.
- * @param {RingLayout} layout
+ * @param {ClusterLayout} layout
  * @param {Point} point
  */
 export function findLinkAt(layout, point) {
@@ -312,7 +312,7 @@ export function findLinkAt(layout, point) {
 
 /**
  * Returns the line segments, as `[from, to]`, between all neighbouring nodes that are on different `sides`.
- * @param {RingLayout} layout
+ * @param {ClusterLayout} layout
  * @param {number[][]} sides
  * @returns {Point[][]}
  */

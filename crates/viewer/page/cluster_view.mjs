@@ -1,24 +1,26 @@
-// Shows a `RingDiagram` in a page. The picture fills its element, follows the page's theme, and can have buttons on its
-// nodes, links and clients. The page must include `ring.css`.
-import { buildElement } from "#viewer/elements.mjs";
+// Shows a `ClusterDiagram` in a page. The picture fills its element, follows the page's theme, and can have buttons on
+// its nodes, links and clients. The page must include `cluster.css`.
+
 import {
   boxAround,
   findLinkAt,
-  layoutRing,
+  layoutCluster,
   linkAnchor,
   nodePairs,
   nodesOf,
   requiredHeight,
-} from "#viewer/ring_layout.mjs";
-import { describeDiagram, paintRing } from "#viewer/ring_painter.mjs";
+} from "#viewer/cluster_layout.mjs";
+import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { renderShape, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @import { RingTarget } from "#viewer/types/ring.d.ts" */
-/** @import { RingDiagram, RingLayout, RingTheme, RingViewOptions } from "#viewer/types/ring_diagram.d.ts" */
-/** @typedef {{ label: string, target: RingTarget, box: Box }} Hotspot */
+/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
+/** @import { ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { ClusterViewOptions, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
+/** @typedef {{ label: string, target: DiagramTarget, box: Box }} Hotspot */
 
-/** @type {RingTheme} */
+/** @type {DiagramTheme} */
 const PAGE_THEME = {
   ink: "var(--ink)",
   faint: "var(--faint)",
@@ -32,17 +34,17 @@ const PAGE_THEME = {
 /** The font size in pixels below which the element grows instead. */
 const SMALLEST_FONT_SIZE = 10;
 
-/** A ring diagram in a page. Insert `element`, give it a height, and call `show` whenever the diagram changes. */
-export class RingView {
-  /** @param {RingViewOptions} options */
+/** A cluster diagram in a page. Insert `element`, give it a height, and call `show` whenever the diagram changes. */
+export class ClusterView {
+  /** @param {ClusterViewOptions} options */
   constructor(options) {
     this.options = options;
     this.picture = buildElement("div");
     this.hotspots = buildElement("div", { class: "spots" });
     this.element = buildElement("div", { class: "ground" }, this.picture, this.hotspots);
-    /** @type {RingDiagram | null} */
+    /** @type {ClusterDiagram | null} */
     this.diagram = null;
-    /** @type {RingLayout | null} */
+    /** @type {ClusterLayout | null} */
     this.layout = null;
     /** @type {Map<string, HTMLElement>} The buttons by label and target. They are reused, so they keep the focus. */
     this.buttons = new Map();
@@ -51,7 +53,7 @@ export class RingView {
     if (options.onSelect) this.makeLinksClickable();
   }
 
-  /** @param {RingDiagram} diagram */
+  /** @param {ClusterDiagram} diagram */
   show(diagram) {
     this.diagram = diagram;
     this.element.style.setProperty("--required-height", `${requiredHeight(diagram) * SMALLEST_FONT_SIZE}px`);
@@ -59,10 +61,10 @@ export class RingView {
     // A hidden element is drawn when it gets a size.
     if (!width || !height) return;
 
-    this.layout = layoutRing(diagram, { width, height });
+    this.layout = layoutCluster(diagram, { width, height });
     const description = `${this.options.title}. ${describeDiagram(diagram)}`;
     const attributes = { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": description };
-    renderShape(this.picture, shape("svg", attributes, paintRing(diagram, this.layout, PAGE_THEME)));
+    renderShape(this.picture, shape("svg", attributes, paintCluster(diagram, this.layout, PAGE_THEME)));
     if (this.options.onSelect) this.placeButtons();
   }
 

@@ -1,22 +1,23 @@
-// The picture of a run at one time: as a `RingDiagram`, as SVG shapes and as text. Nothing here needs a browser.
+// The picture of a run at one time: as a `ClusterDiagram`, as SVG shapes and as text. Nothing here needs a browser.
+
+import { layoutCluster } from "#viewer/cluster_layout.mjs";
+import { countCopies, isRefused, MAX_LOG_ENTRIES } from "#viewer/cluster_logs.mjs";
+import { messagesAt } from "#viewer/cluster_messages.mjs";
+import { LOG_LINES } from "#viewer/cluster_node_painter.mjs";
+import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
+import { sceneAt } from "#viewer/cluster_scene.mjs";
 import { formatReceipt } from "#viewer/format.mjs";
 import { animationTimingAt } from "#viewer/playback_speed.mjs";
-import { layoutRing } from "#viewer/ring_layout.mjs";
-import { countCopies, isRefused, MAX_LOG_ENTRIES } from "#viewer/ring_logs.mjs";
-import { messagesAt } from "#viewer/ring_messages.mjs";
-import { LOG_LINES } from "#viewer/ring_node_painter.mjs";
-import { describeDiagram, paintRing } from "#viewer/ring_painter.mjs";
-import { sceneAt } from "#viewer/ring_scene.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { FrameOptions, LogRecord, NodeStatus, Scene, TonedText } from "#viewer/types/ring.d.ts" */
-/** @import { RingClient, RingDiagram, RingEntry, RingNode } from "#viewer/types/ring_diagram.d.ts" */
-/** @import { RingSize, RingTheme } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { FrameOptions, LogRecord, NodeStatus, Scene, TonedText } from "#viewer/types/cluster.d.ts" */
+/** @import { DiagramClient, ClusterDiagram, DiagramEntry, DiagramNode } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramSize, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
 
 /**
  * The colours of the pages' light theme, for a picture that has no stylesheet.
- * @type {RingTheme}
+ * @type {DiagramTheme}
  */
 export const LIGHT_THEME = {
   ink: "#1a2230",
@@ -35,18 +36,19 @@ const RECENT_COMMIT_MS = 1500;
 const RECENT_WRITES = 2;
 
 /**
- * Draws a run at time `t` as a `g` element. The run must have been passed to `withRingIndexes` and `assignFeaturedSale`.
+ * Draws a run at time `t` as a `g` element. The run must have been passed to `withSceneIndexes` and
+ * `assignFeaturedSale`.
  * @param {Run} run
  * @param {number} t
- * @param {RingSize & { speed?: number, theme?: RingTheme, hidesAvailability?: boolean }} options See `FrameOptions`
- * for the speed. Hide which sites are unavailable while that is the question.
+ * @param {DiagramSize & { speed?: number, theme?: DiagramTheme, hidesAvailability?: boolean }} options See
+ * `FrameOptions` for the speed. Hide which sites are unavailable while that is the question.
  */
-export function drawRing(run, t, { speed = 0, theme = LIGHT_THEME, hidesAvailability = false, ...size }) {
+export function drawCluster(run, t, { speed = 0, theme = LIGHT_THEME, hidesAvailability = false, ...size }) {
   const { diagram } = frameAt(run, t, { speed });
   if (hidesAvailability) {
     for (const site of diagram.sites) site.isUnavailable = false;
   }
-  return paintRing(diagram, layoutRing(diagram, size), theme);
+  return paintCluster(diagram, layoutCluster(diagram, size), theme);
 }
 
 /**
@@ -54,14 +56,14 @@ export function drawRing(run, t, { speed = 0, theme = LIGHT_THEME, hidesAvailabi
  * @param {Run} run
  * @param {number} t
  */
-export const describeRing = (run, t) => describeDiagram(frameAt(run, t, { speed: 0 }).diagram);
+export const describeCluster = (run, t) => describeDiagram(frameAt(run, t, { speed: 0 }).diagram);
 
 /**
  * Returns the diagram and the caption of a run at time `t`.
  * @param {Run} run
  * @param {number} t
  * @param {FrameOptions} options
- * @returns {{ diagram: RingDiagram, caption: TonedText[] }}
+ * @returns {{ diagram: ClusterDiagram, caption: TonedText[] }}
  */
 export function frameAt(run, t, options) {
   const { flightMs, fadeMs, receiptMs } = animationTimingAt(options.speed);
@@ -69,8 +71,8 @@ export function frameAt(run, t, options) {
 
   const sites = run.sites.map((site) => ({
     name: site.name,
-    nodes: site.nodes.map((node) => ringNode(scene, node, fadeMs)),
-    clients: chooseClients(scene, site, options).map((client) => ringClient(scene, client, fadeMs)),
+    nodes: site.nodes.map((node) => diagramNode(scene, node, fadeMs)),
+    clients: chooseClients(scene, site, options).map((client) => diagramClient(scene, client, fadeMs)),
     isUnavailable: site.nodes.length > 0 && site.nodes.every((node) => scene.unavailable.has(node)),
   }));
   const diagram = {
@@ -96,9 +98,9 @@ const fadeIn = (ageMs, fadeMs) => (ageMs < fadeMs ? 1 - (1 - ageMs / fadeMs) ** 
  * @param {Scene} scene
  * @param {number} node
  * @param {number} fadeMs
- * @returns {RingNode}
+ * @returns {DiagramNode}
  */
-function ringNode(scene, node, fadeMs) {
+function diagramNode(scene, node, fadeMs) {
   const { run, t } = scene;
   const status = scene.states.get(node);
   const role = roleOf(status);
@@ -109,7 +111,7 @@ function ringNode(scene, node, fadeMs) {
     detail: detailOf(run, status),
     fault: status.stop === "down" ? "crashed" : status.stop,
     counter: run.isRaft && role === "leader" ? counterOf(scene, node) : null,
-    log: ringEntries(scene, scene.logs.get(node) ?? []),
+    log: diagramEntries(scene, scene.logs.get(node) ?? []),
     crownOpacity: fadeIn(t - status.since, fadeMs),
   };
 }
@@ -158,9 +160,9 @@ function counterOf({ run, t, logs, states }, leader) {
 /**
  * @param {Scene} scene
  * @param {LogRecord[]} log
- * @returns {RingEntry[]}
+ * @returns {DiagramEntry[]}
  */
-function ringEntries({ run, seat }, log) {
+function diagramEntries({ run, seat }, log) {
   const { featured } = run.scene;
   if (!featured) {
     if (run.isRaft) return log.map(({ index, term, state }) => ({ index, term, state }));
@@ -210,9 +212,9 @@ function chooseClients({ run, t, tickets, pair }, { clients }, { showsIdleCustom
  * @param {Scene} scene
  * @param {number} client
  * @param {number} fadeMs
- * @returns {RingClient}
+ * @returns {DiagramClient}
  */
-function ringClient({ run, t, tickets }, client, fadeMs) {
+function diagramClient({ run, t, tickets }, client, fadeMs) {
   const ticket = tickets.find((candidate) => candidate.client === client);
   return {
     id: client,

@@ -1,10 +1,10 @@
-// The labels, outlines and symbols of which a ring diagram consists.
-import { centreOf } from "#viewer/ring_layout.mjs";
+// The labels, outlines and symbols of which a cluster diagram consists.
+import { centreOf } from "#viewer/cluster_layout.mjs";
 import { estimateTextWidth, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box, Point, ShapeAttributes } from "#viewer/types/dom.d.ts" */
-/** @import { Tone, TonedText } from "#viewer/types/ring.d.ts" */
-/** @import { Curve, Paint } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { Tone, TonedText } from "#viewer/types/cluster.d.ts" */
+/** @import { Curve, Paint } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** The width of bold text, relative to `estimateTextWidth`. */
 export const BOLD_WIDTH_FACTOR = 1.07;

@@ -1,30 +1,30 @@
-// A ring diagram as plain data, and its layout. Nothing here refers to a run, so any page can build a diagram.
+// A cluster diagram as plain data, and its layout. Nothing here refers to a run, so any page can build a diagram.
 
+import type { DiagramTarget, TonedText } from "#viewer/types/cluster.d.ts";
 import type { DirectedLink } from "#viewer/types/data.d.ts";
 import type { Box, Point } from "#viewer/types/dom.d.ts";
-import type { RingTarget, TonedText } from "#viewer/types/ring.d.ts";
 
 /** Everything that one frame shows. Links and messages refer to nodes and clients by their IDs. */
-export interface RingDiagram {
-  sites: RingSite[];
+export interface ClusterDiagram {
+  sites: ClusterSite[];
   /** Links that separate the nodes into sides are drawn as a partition line, and others with a cross. */
   blockedLinks?: DirectedLink[];
   /** Texts on the links between two nodes, such as delays. */
   linkLabels?: (TonedText & { link: number[] })[];
-  messages?: RingMessage[];
+  messages?: DiagramMessage[];
   /** If set, each node is a row of a table with this many log indexes, as in figure 7 of the Raft paper. */
   logColumns?: number;
 }
 
-export interface RingSite {
+export interface ClusterSite {
   name: string;
-  nodes: RingNode[];
+  nodes: DiagramNode[];
   /** The most important first, because the last are omitted where space is short. They are drawn in the order of IDs. */
-  clients?: RingClient[];
+  clients?: DiagramClient[];
   isUnavailable?: boolean;
 }
 
-export interface RingNode {
+export interface DiagramNode {
   id: number;
   name: string;
   /** A partial leader leads only some of the keys. */
@@ -36,13 +36,13 @@ export interface RingNode {
   /** How many nodes store the leader's newest entry, such as `2 of 5`. */
   counter?: TonedText | null;
   /** Oldest first. The newest entries that fit are drawn. If no node has a log, no space is reserved for logs. */
-  log?: RingEntry[];
+  log?: DiagramEntry[];
   /** From 0 to 1, while the crown appears. */
   crownOpacity?: number;
 }
 
 /** A log entry. It is drawn with its text or, if it has none, as a small cell with its term. */
-export interface RingEntry {
+export interface DiagramEntry {
   state: "uncommitted" | "committed" | "deleted";
   text?: string;
   index?: number;
@@ -51,30 +51,30 @@ export interface RingEntry {
   isMuted?: boolean;
 }
 
-export interface RingClient {
+export interface DiagramClient {
   id: number;
   name: string;
-  ticket?: RingTicket | null;
+  ticket?: DiagramTicket | null;
 }
 
 /** A good ticket is a receipt. Bad tickets are conflicting receipts, and a line joins those that are not void. */
-export interface RingTicket extends TonedText {
+export interface DiagramTicket extends TonedText {
   isVoid?: boolean;
   opacity?: number;
 }
 
-export interface RingMessage {
-  from: RingTarget;
-  to: RingTarget;
+export interface DiagramMessage {
+  from: DiagramTarget;
+  to: DiagramTarget;
   /** From 0 at the sender to 1 at the receiver. */
   progress: number;
   kind: "data" | "vote" | "receipt" | "routine" | "dropped";
   opacity?: number;
 }
 
-export type RingTheme = Record<"ink" | "faint" | "line" | "well" | "paper" | "accent" | "good" | "bad", string>;
+export type DiagramTheme = Record<"ink" | "faint" | "line" | "well" | "paper" | "accent" | "good" | "bad", string>;
 
-export interface RingSize {
+export interface DiagramSize {
   width: number;
   height: number;
   /** Clients are omitted to keep the text this large. It is smaller only if the nodes would not fit otherwise. */
@@ -82,7 +82,7 @@ export interface RingSize {
 }
 
 /** The sites on one side of the links. */
-export interface RingColumn {
+export interface DiagramColumn {
   /** The direction from the links to the logs: -1 for left, and 1 for right. */
   outward: number;
   /** The x coordinates of the edges of the sites, and of the ends of the links. */
@@ -92,8 +92,8 @@ export interface RingColumn {
 }
 
 /** The row of a node or client. The point is where its links end. */
-export interface RingRow extends Point {
-  column: RingColumn;
+export interface DiagramRow extends Point {
+  column: DiagramColumn;
   /** Where a partition line passes above the row. */
   top: number;
   /** The node, or the client's ticket. */
@@ -102,34 +102,34 @@ export interface RingRow extends Point {
   side: Box;
 }
 
-export interface RingLayout {
+export interface ClusterLayout {
   /** The font size, to which all other lengths are proportional. */
   em: number;
   /** The part of the given area that the diagram uses. */
   bounds: Box;
   /** The x coordinate between the columns. */
   middle: number;
-  sites: { site: RingSite; title: Box; panel: Box; column: RingColumn }[];
-  nodes: Map<number, RingRow>;
-  clients: Map<number, RingRow>;
+  sites: { site: ClusterSite; title: Box; panel: Box; column: DiagramColumn }[];
+  nodes: Map<number, DiagramRow>;
+  clients: Map<number, DiagramRow>;
 }
 
 /** What the functions that paint a diagram share. */
 export interface Paint {
-  diagram: RingDiagram;
-  layout: RingLayout;
-  theme: RingTheme;
+  diagram: ClusterDiagram;
+  layout: ClusterLayout;
+  theme: DiagramTheme;
   em: number;
 }
 
 /** A cubic Bézier curve. */
 export type Curve = [Point, Point, Point, Point];
 
-export interface RingViewOptions {
+export interface ClusterViewOptions {
   /** The start of the accessible names of the picture and its buttons. */
   title: string;
   /** If set, every node and link is a button. The position is in the viewport. */
-  onSelect?: ((target: RingTarget, position: Point) => void) | null;
+  onSelect?: ((target: DiagramTarget, position: Point) => void) | null;
   /** If set, every client is a button too, with this label. */
-  labelClient?: ((client: RingClient) => string) | null;
+  labelClient?: ((client: DiagramClient) => string) | null;
 }

@@ -1,6 +1,7 @@
-// Tests of the ring diagram's scenes and playback, and of share links and fault actions. They need no browser.
+// Tests of the cluster diagram's scenes and playback, and of share links and fault actions. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sceneAt, summarizeRuns } from "#viewer/cluster_scene.mjs";
 import { searchRuns } from "#viewer/controls.mjs";
 import { formatOperation, formatResult } from "#viewer/format.mjs";
 import { prepareRun } from "#viewer/main.mjs";
@@ -12,7 +13,6 @@ import {
   stepTimes,
   stillFrameTime,
 } from "#viewer/playback_speed.mjs";
-import { sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { buildTour } from "#viewer/tour.mjs";
 import { availableActions, crashLeaderAction } from "../../../playground/page/fault_actions.mjs";
@@ -205,7 +205,7 @@ test("a node whose shards are in different terms has a range of terms", () => {
   assert.equal(term, 2);
 });
 
-test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {
+test("a purchase of a sold seat yields no receipt in the diagram or the tables", () => {
   const data = readPageData("captions/sale-three-sites");
   const run = prepareRun(data, data.systems[0], 0);
   assignFeaturedSale([run]);

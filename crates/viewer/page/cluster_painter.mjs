@@ -1,6 +1,6 @@
-// Turns a `RingDiagram` into SVG shapes, or into text for a screen reader. Blue marks a leader, green a receipt, red a
-// fault or violation, and grey unavailability.
-import { capitalizeSentence, formatList } from "#viewer/format.mjs";
+// Turns a `ClusterDiagram` into SVG shapes, or into text for a screen reader. Blue marks a leader, green a receipt, red
+// a fault or violation, and grey unavailability.
+
 import {
   boxAround,
   curveBetween,
@@ -11,8 +11,8 @@ import {
   partitionSegments,
   pointOnCurve,
   TITLE_HEIGHT,
-} from "#viewer/ring_layout.mjs";
-import { paintNode, paintTableHeadings } from "#viewer/ring_node_painter.mjs";
+} from "#viewer/cluster_layout.mjs";
+import { paintNode, paintTableHeadings } from "#viewer/cluster_node_painter.mjs";
 import {
   badge,
   cross,
@@ -23,21 +23,23 @@ import {
   strikeThrough,
   ticketOutline,
   toneColour,
-} from "#viewer/ring_shapes.mjs";
+} from "#viewer/cluster_shapes.mjs";
+import { capitalizeSentence, formatList } from "#viewer/format.mjs";
 import { partitionSides } from "#viewer/run_model.mjs";
 import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @import { Paint, RingClient, RingDiagram, RingEntry, RingLayout } from "#viewer/types/ring_diagram.d.ts" */
-/** @import { RingMessage, RingNode, RingTheme, RingTicket } from "#viewer/types/ring_diagram.d.ts" */
+/** @import { ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramClient, DiagramEntry, Paint } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramMessage, DiagramNode, DiagramTheme, DiagramTicket } from "#viewer/types/cluster_diagram.d.ts" */
 
 /**
  * Paints a diagram as a `g` element that needs no stylesheet.
- * @param {RingDiagram} diagram
- * @param {RingLayout} layout
- * @param {RingTheme} theme
+ * @param {ClusterDiagram} diagram
+ * @param {ClusterLayout} layout
+ * @param {DiagramTheme} theme
  */
-export function paintRing(diagram, layout, theme) {
+export function paintCluster(diagram, layout, theme) {
   const { em } = layout;
   const paint = { diagram, layout, theme, em };
   const sides = sidesOf(diagram);
@@ -70,7 +72,7 @@ export function paintRing(diagram, layout, theme) {
   );
 }
 
-/** @param {RingDiagram} diagram */
+/** @param {ClusterDiagram} diagram */
 function sidesOf(diagram) {
   const nodes = nodesOf(diagram).map(({ id }) => id);
   return partitionSides({ links: diagram.blockedLinks ?? [] }, nodes);
@@ -78,14 +80,14 @@ function sidesOf(diagram) {
 
 /**
  * Returns whether a link is blocked in either direction.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  * @param {number[]} link
  */
 const isBlocked = ({ blockedLinks = [] }, link) => blockedLinks.some((ends) => link.every((end) => ends.includes(end)));
 
 /**
  * @param {Paint} paint
- * @param {RingLayout["sites"][number]} placement
+ * @param {ClusterLayout["sites"][number]} placement
  */
 function paintSite(paint, { site, title, panel, column }) {
   const { diagram, theme, em } = paint;
@@ -117,7 +119,7 @@ function paintLink(paint, link) {
 
 /**
  * @param {Paint} paint
- * @param {RingDiagram["linkLabels"][number]} linkLabel
+ * @param {ClusterDiagram["linkLabels"][number]} linkLabel
  */
 function paintLinkLabel(paint, linkLabel) {
   const { layout, em } = paint;
@@ -147,7 +149,7 @@ function paintPartition(paint, sides) {
 
 /**
  * @param {Paint} paint
- * @param {RingClient[]} clients
+ * @param {DiagramClient[]} clients
  */
 function paintConflictLines({ layout, theme, em }, clients) {
   const holders = clients.filter(({ ticket }) => ticket?.tone === "bad" && !ticket.isVoid);
@@ -159,7 +161,7 @@ function paintConflictLines({ layout, theme, em }, clients) {
 /**
  * Paints a message as a dot whose tail shows its direction. Omits the messages of a client that is not drawn.
  * @param {Paint} paint
- * @param {RingMessage} message
+ * @param {DiagramMessage} message
  */
 function paintMessage(paint, { from, to, progress, kind, opacity }) {
   const { layout, theme, em } = paint;
@@ -185,7 +187,7 @@ function paintMessage(paint, { from, to, progress, kind, opacity }) {
 
 /**
  * @param {Paint} paint
- * @param {RingClient} client
+ * @param {DiagramClient} client
  */
 function paintClient(paint, { id, name, ticket }) {
   const { layout, theme, em } = paint;
@@ -205,12 +207,12 @@ function paintClient(paint, { id, name, ticket }) {
   );
 }
 
-/** @param {RingTicket} ticket */
+/** @param {DiagramTicket} ticket */
 const isReceipt = ({ tone, isVoid }) => (tone === "good" || tone === "bad") && !isVoid;
 
 /**
  * @param {Paint} paint
- * @param {RingTicket} ticket
+ * @param {DiagramTicket} ticket
  * @param {Box} box
  */
 function paintTicket(paint, ticket, box) {
@@ -228,7 +230,7 @@ function paintTicket(paint, ticket, box) {
 
 /**
  * Returns the contents of a diagram as sentences, without its messages.
- * @param {RingDiagram} diagram
+ * @param {ClusterDiagram} diagram
  */
 export function describeDiagram(diagram) {
   const names = new Map(nodesOf(diagram).map(({ id, name }) => [id, name]));
@@ -249,7 +251,7 @@ export function describeDiagram(diagram) {
   return sentences.map((sentence) => `${capitalizeSentence(sentence)}.`).join(" ");
 }
 
-/** @param {RingNode} node */
+/** @param {DiagramNode} node */
 function describeNode({ name, role, detail, fault, counter, log }) {
   const facts = fault ? [name, fault] : [name, role, detail].filter(Boolean);
   const parts = [facts.join(", ")];
@@ -258,13 +260,13 @@ function describeNode({ name, role, detail, fault, counter, log }) {
   return parts.join("; ");
 }
 
-/** @param {RingEntry} entry */
+/** @param {DiagramEntry} entry */
 function describeEntry({ text, index, term, state }) {
   const name = text ?? `entry ${index} of term ${term}`;
   return state === "committed" ? name : `${name} (${state})`;
 }
 
-/** @param {RingClient} client */
+/** @param {DiagramClient} client */
 function describeClient({ name, ticket }) {
   const subject = ticket.text.replace(/( ✓|\?)$/, "");
   if (ticket.isVoid) return `${name} has an invalid receipt for ${subject}`;
