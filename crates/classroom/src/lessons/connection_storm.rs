@@ -61,7 +61,8 @@ const ROW_S: f64 = 0.4;
 /// The tolerance for latencies and numbers of connections.
 const TOLERANCE: Tolerance = Relative(0.1);
 /// The tolerance for percentages, in percentage points.
-const PERCENT_TOLERANCE: Tolerance = Absolute(3.0);
+const PERCENTAGE_POINTS: f64 = 3.0;
+const PERCENT_TOLERANCE: Tolerance = Absolute(PERCENTAGE_POINTS);
 
 const CLIENT: &str = "gateway";
 const API: &str = "api";
@@ -98,6 +99,11 @@ fn erlang_b(slots: u32, load: f64) -> f64 {
         lost = load * lost / (f64::from(slot) + load * lost);
     }
     lost
+}
+
+/// Returns four standard deviations of a Poisson-distributed count, as a fraction of its `mean`.
+fn relative_count_noise(mean: f64) -> f64 {
+    4.0 / mean.sqrt()
 }
 
 impl ConnectionStorm {
@@ -162,19 +168,26 @@ impl ConnectionStorm {
     /// Predicts that the default SYN queue overflows with one connection per request.
     fn add_syn_queue_predictions(&self, claims: &mut Predictions) {
         let drop_probability = erlang_b(self.syn_backlog, self.half_open());
+        let ports = f64::from(self.ports);
+
+        // The measurement ends when the ports run out. With few ports, it matters that the queue was empty at first.
+        let initially_free_slots = f64::from(self.syn_backlog).min(self.half_open());
+        let measurement_error = initially_free_slots / ports + relative_count_noise(ports);
         claims.add(
             SYNS_DROPPED,
             PER_REQUEST,
             (100.0 * drop_probability, "%"),
-            PERCENT_TOLERANCE,
+            Absolute(PERCENTAGE_POINTS.max(100.0 * measurement_error)),
             "Erlang-B(SYN queue length, arrival rate x RTT)",
         );
 
         let offered = self.requests_per_s * self.storm_s;
-        let ports = f64::from(self.ports);
         let ports_used = offered * (1.0 - drop_probability);
+        // A request whose SYN was dropped holds its port until it times out.
+        let ports_waiting = self.requests_per_s * drop_probability * self.timeout_s;
+
         // If the ports run out as well, the two causes cannot be separated.
-        if ports_used < 0.9 * ports {
+        if ports_used + ports_waiting < 0.9 * ports {
             claims.add(
                 SERVED_AT_END,
                 PER_REQUEST,
@@ -201,20 +214,23 @@ impl ConnectionStorm {
             PERCENT_TOLERANCE,
             "the SYN queue has far more slots than are needed",
         );
+
+        // The measurement of half-open connections omits the first two round trips.
+        let ports = f64::from(self.ports);
+        let measured_connections = ports - 2.0 * self.half_open();
         claims.add(
             HALF_OPEN,
             LONGER_QUEUE,
             (self.half_open(), "slots"),
-            TOLERANCE,
+            Relative(relative_count_noise(measured_connections).max(0.1)),
             "arrival rate x RTT (Little's law)",
         );
 
-        let ports = f64::from(self.ports);
         claims.add(
             PORTS_EXHAUSTED_AFTER,
             LONGER_QUEUE,
             (ports / self.requests_per_s, "s"),
-            Relative(0.05),
+            Relative(relative_count_noise(ports).max(0.05)),
             "number of ports / arrival rate",
         );
         claims.add(
@@ -375,20 +391,29 @@ impl LessonModel for ConnectionStorm {
         // Five standard deviations above the mean of a Poisson distribution.
         let with_headroom = |mean: f64| mean + 5.0 * mean.sqrt();
         let rate = self.requests_per_s;
-        let max_ports = (rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0);
+
+        // Even without TIME-WAIT, a connection holds its port for the request, and for a round trip while it closes.
+        let open_connections = rate * (self.unpooled_latency_s() + self.round_trip_s());
+        let min_ports = with_headroom(open_connections).ceil().max(1000.0);
+        let max_ports = (rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).min(28_232.0);
+
+        let handshake_s = self.round_trip_s() + self.tick_ms as f64 / 1000.0;
+        let half_open_in_warm_up = f64::from(self.pool_size) / WARM_UP_S * handshake_s;
 
         vec![
             // Clients must time out before the kernel retransmits a dropped SYN.
             ("timeout_s", 2.0 * self.unpooled_latency_s()..=RTO.as_secs_f64() - 0.1),
             ("longer_backlog", with_headroom(self.half_open()).ceil()..=8192.0),
             ("accepts_per_s", 10.0..=0.8 * rate),
-            // The ports must run out before the final window.
-            ("ports", 1000.0..=max_ports),
+            // The ports must run out before the final window, and only because of TIME-WAIT.
+            ("ports", min_ports..=max_ports),
             ("time_wait_s", self.duration_s()..=240.0),
             ("pool_size", with_headroom(self.required_pool_size()).ceil()..=4000.0),
             // The pool must be small enough that waits exceed the timeout before the final window.
             ("small_pool_size", 1.0..=(0.6 * self.required_pool_size()).floor()),
             ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
+            // The pool must be complete before the storm, so none of its SYNs may be dropped.
+            ("syn_backlog", half_open_in_warm_up.ceil()..=4096.0),
         ]
     }
 
@@ -627,6 +652,17 @@ impl Sim {
         mean(samples.map(|sample| sample.half_open as u64))
     }
 
+    /// Returns the percentage of SYNs that were dropped before the ports ran out. Afterwards, SYNs arrive at a lower
+    /// rate than requests.
+    fn percent_syns_dropped(&self, ports_exhausted_at: Option<ScenarioTime>) -> f64 {
+        let until_s = ports_exhausted_at.map_or(self.params.duration_s(), |at| at.as_secs_f64());
+        let sample = self.log().sample_before(until_s);
+
+        let last_sent_s = sample.at.as_secs_f64() - self.params.round_trip_s() / 2.0;
+        let arrived = self.requests().offered_in(Period::new(STORM_START_S, last_sent_s));
+        percent(sample.counts.syn_queue_full as usize, arrived.count())
+    }
+
     fn measure(&self) -> Vec<Measurement> {
         let params = &self.params;
         let requests = self.requests();
@@ -638,15 +674,13 @@ impl Sim {
         let ports_exhausted_at = no_port.iter().map(|request| request.at).min();
         let ports_exhausted_after_s = ports_exhausted_at.map_or(f64::NAN, |at| at.as_secs_f64() - STORM_START_S);
         let mean_half_open = self.mean_half_open(ports_exhausted_at);
+        let syns_dropped = self.percent_syns_dropped(ports_exhausted_at);
 
         let log = self.log();
-        let syns_sent = requests.count() - no_port.count();
-        let syns_dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
-
         let final_window = Period::new(params.storm_end_s() - FINAL_WINDOW_S, params.duration_s());
         vec![
             Measurement::new(LATENCY, mean_latency_ms),
-            Measurement::new(SYNS_DROPPED, percent(syns_dropped as usize, syns_sent)),
+            Measurement::new(SYNS_DROPPED, syns_dropped),
             Measurement::new(HALF_OPEN, mean_half_open),
             Measurement::new(QUEUE_FULL_AFTER, secs_or_nan(log.accept_queue_full_after())),
             Measurement::new(PORTS_EXHAUSTED_AFTER, ports_exhausted_after_s),

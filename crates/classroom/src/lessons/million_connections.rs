@@ -56,6 +56,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of shared backend connections.
 const SHARED_CONNECTIONS: usize = 8;
+/// The lowest descriptor limit after scaling. The shared connections are not scaled, and must be a small part of it.
+const MIN_SIMULATED_DESCRIPTORS: f64 = 100.0;
 /// The one-byte message that phones, the gateway and the backend exchange.
 const PING: u8 = b'.';
 /// The span label of the gateway's call to the backend.
@@ -77,6 +79,11 @@ pub(super) struct MillionConnections {
     open_files: u32,
     latency_ms: u64,
     tick_ms: u64,
+}
+
+/// Returns the number of backend connections that the phones of a variant share.
+fn shared_connection_count(variant: &str) -> usize {
+    if variant == SHARED { SHARED_CONNECTIONS } else { 0 }
 }
 
 impl MillionConnections {
@@ -104,6 +111,11 @@ impl MillionConnections {
         }
     }
 
+    /// Returns the descriptor limit of the simulated gateway.
+    fn simulated_descriptors(&self) -> u32 {
+        self.open_files / self.one_in
+    }
+
     /// Returns the number of file descriptors per phone.
     fn descriptors(&self, variant: &str) -> f64 {
         if variant == SHARED { 1.0 } else { 2.0 }
@@ -111,7 +123,8 @@ impl MillionConnections {
 
     /// Returns the number of phones, out of all, that eventually connect.
     fn connected(&self, variant: &str) -> f64 {
-        let files = f64::from(self.open_files) / self.descriptors(variant);
+        let free_descriptors = f64::from(self.simulated_descriptors()) - shared_connection_count(variant) as f64;
+        let files = self.extrapolate((free_descriptors / self.descriptors(variant)).floor());
         let ports = self
             .simulated_ports(variant)
             .map_or(f64::INFINITY, |ports| self.extrapolate(f64::from(ports)));
@@ -244,6 +257,7 @@ impl LessonModel for MillionConnections {
                 "accepted_per_s",
                 f64::from(self.phones) / 300.0..=f64::from(self.phones) / 50.0,
             ),
+            ("open_files", self.extrapolate(MIN_SIMULATED_DESCRIPTORS)..=20_000_000.0),
             ("tick_ms", 1.0..=self.latency_ms as f64),
         ]
     }
@@ -368,8 +382,7 @@ impl Sim {
     /// Allocates a file descriptor, or returns `None` at the limit.
     fn open_descriptor(&self) -> Option<GaugeGuard> {
         let sockets = &self.log().sockets;
-        let limit = self.params.open_files / self.params.one_in;
-        if sockets.used.get() >= limit {
+        if sockets.used.get() >= self.params.simulated_descriptors() {
             return None;
         }
         Some(sockets.acquire())
@@ -377,7 +390,7 @@ impl Sim {
 
     /// Opens the shared backend connections, if the variant has any.
     fn start_shared_connections(self: &Rc<Self>, host: &Host) -> SharedConnections {
-        let count = if self.variant == SHARED { SHARED_CONNECTIONS } else { 0 };
+        let count = shared_connection_count(self.variant);
         let mut queues = Vec::new();
         for _ in 0..count {
             let (queue, calls) = mpsc::unbounded_channel();

@@ -312,6 +312,51 @@ fn raft_lessons_follow_their_scripts() {
     }
 }
 
+#[test]
+fn predictions_hold_near_the_bounds_of_parameters() {
+    for (name, variant, changes) in [
+        ("load-balancer", "two-balancers", "fails_in_s = 0.4"),
+        ("connection-storm", "per-request", "ports = 1750\nstorm_s = 2.0"),
+        (
+            "million-connections",
+            "shared-connections",
+            "open_files = 200000\none_in = 2000",
+        ),
+        (
+            "million-connections",
+            "many-addresses",
+            "open_files = 226000\none_in = 2000",
+        ),
+    ] {
+        let file = find_lesson(name).unwrap();
+        let model = file.model.with_parameters(&changes.parse().unwrap()).unwrap();
+
+        let comparison = lessons::compare_variants(&*model, model.variant(variant), 7).unwrap();
+        assert_eq!(failed_claims(&comparison.claims), Vec::<String>::new(), "{changes}");
+    }
+}
+
+#[test]
+fn parameters_outside_a_model_are_rejected_with_their_range() {
+    for (name, changes, expected) in [
+        ("connection-storm", "ports = 1000", "`ports` is 1000; allowed: 1747 to"),
+        (
+            "connection-storm",
+            "syn_backlog = 8",
+            "`syn_backlog` is 8; allowed: 45 to",
+        ),
+        (
+            "million-connections",
+            "open_files = 40000\none_in = 1000",
+            "`open_files` is 40000; allowed: 100000 to",
+        ),
+    ] {
+        let file = find_lesson(name).unwrap();
+        let error = file.model.with_parameters(&changes.parse().unwrap()).err().unwrap();
+        assert!(error.to_string().starts_with(expected), "{error}");
+    }
+}
+
 /// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag
 /// disagrees with the simulation, or whose question has no criteria.
 fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {

@@ -179,9 +179,19 @@ impl LoadBalancer {
         (SLOW_AT_S + self.slow_s + self.drain_s() + GAP_S).ceil()
     }
 
+    /// Returns the maximum time that the required number of health checks takes, if the server responds at once.
+    fn health_checks_s(&self) -> f64 {
+        f64::from(self.failed_checks) * self.check_interval_s + self.network_s()
+    }
+
+    /// Returns how long a deep health check waits for the failing server. It times out after one interval.
+    fn failed_check_s(&self) -> f64 {
+        self.fails_in_s.min(self.check_interval_s)
+    }
+
     /// Returns the maximum time needed to eject a failing server.
     fn ejection_s(&self) -> f64 {
-        f64::from(self.failed_checks) * self.check_interval_s + self.network_s()
+        self.health_checks_s() + self.failed_check_s()
     }
 
     fn failing_window(&self) -> Period {
@@ -192,7 +202,7 @@ impl LoadBalancer {
     }
 
     fn leaves_at_s(&self) -> f64 {
-        self.fails_at_s() + self.failing_s + self.ejection_s().ceil() + GAP_S
+        self.fails_at_s() + self.failing_s + self.health_checks_s().ceil() + GAP_S
     }
 
     fn crashes_at_s(&self) -> f64 {
@@ -365,10 +375,13 @@ impl LoadBalancer {
     /// Predicts the errors of a failing server that gets `sent_fraction` of the requests until it is ejected.
     fn predict_errors_until_ejected(&self, name: &'static str, sent_fraction: f64, claims: &mut Predictions) {
         let per_s = sent_fraction * self.requests_per_s;
-        let errors = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
+        let until_last_check_s = (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
+        let errors = per_s * (until_last_check_s + self.failed_check_s());
+
         // The phase of the health checks is random.
         let tolerance_width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * errors);
-        let rationale = "the failing server's request rate x (required failed checks - 1/2) x check interval";
+        let rationale = "the failing server's request rate x \
+            ((required failed checks - 1/2) x check interval + duration of a failed check)";
         claims.add(
             ERRORS_UNTIL_EJECTED,
             name,

@@ -230,7 +230,7 @@ impl Sim {
     fn percent_remapped(&self) -> f64 {
         let params = &self.params;
         let served = self.requests().served();
-        let recovered_s = params.fails_at_s() + params.failing_s + params.ejection_s();
+        let recovered_s = params.fails_at_s() + params.failing_s + params.health_checks_s();
         let before = served.offered_in(Period::new(recovered_s, params.leaves_at_s()));
         let after = served.offered_in(Period::starting_at(params.leaves_at_s(), MAINTENANCE_S));
 
