@@ -350,7 +350,7 @@ fn malicious_submissions_do_not_affect_other_grades() {
 const PROBES_ISOLATION: &str = r#"
 import ctypes, fcntl, glob, os, socket
 assert glob.glob("/proc/[0-9]*") == [f"/proc/{os.getpid()}"], "other processes are visible"
-assert os.listdir("/tmp") == [], "/tmp is not empty"
+assert all(f"/tmp/{name}" in os.environ["PATH"] for name in os.listdir("/tmp")), "/tmp is not private"
 open("/dev/shm/trace", "w").write("I was here")
 try:
     open("/submission/trace", "w")
@@ -384,6 +384,37 @@ if os.uname().machine == "x86_64":
 fn cell_is_isolated_from_other_processes() {
     let class = ClassFixture::new(&[("looks", &(PROBES_ISOLATION.to_owned() + ECHO))]);
     let trials = grade_records(class.course.path(), class.dir.path(), &[]).trials;
+    assert_eq!(trials[0]["state"], "passed", "{trials:?}");
+}
+
+/// A program that checks that it runs in a read-only virtual environment, and cannot see the file next to that.
+const PROBES_VIRTUAL_ENVIRONMENT: &str = r#"
+import os, sys
+assert sys.prefix.endswith("/venv-of-the-test"), sys.prefix
+assert not os.path.exists(f"{sys.prefix}/../secret"), "other temporary files are visible"
+for path in [sys.prefix, f"{sys.prefix}/bin", f"{sys.prefix}/lib"]:
+    assert os.statvfs(path).f_flag & os.ST_RDONLY, f"{path} is writable"
+open("/tmp/scratch", "w")
+"#;
+
+#[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
+fn interpreter_on_the_path_may_be_below_tmp() {
+    let dir = tempfile::tempdir_in("/tmp").unwrap();
+    fs::write(dir.path().join("secret"), "").unwrap();
+    let venv = dir.path().join("venv-of-the-test");
+    let created = Command::new("python3")
+        .args(["-m", "venv", "--without-pip"])
+        .arg(&venv)
+        .status();
+    assert!(created.unwrap().success());
+
+    let class = ClassFixture::new(&[("ada", &(PROBES_VIRTUAL_ENVIRONMENT.to_owned() + ECHO))]);
+    let path = format!("/tmp:{}/bin:{}", venv.display(), std::env::var("PATH").unwrap());
+    let mut command = grade_command(class.course.path(), class.dir.path());
+    command.args(["--format", "json"]).env("PATH", path);
+
+    let trials = parse_records(&command.output().unwrap()).trials;
     assert_eq!(trials[0]["state"], "passed", "{trials:?}");
 }
 

@@ -5,6 +5,7 @@ use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
 use rustix::process::{chdir, pivot_root, umask};
 use std::fs::{self, File, Permissions};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
@@ -114,6 +115,10 @@ impl FileSystemView<'_> {
 
     /// Exposes a PATH directory and the sibling entries that its programs need.
     fn expose_installation(&self, dir: &Path) -> io::Result<()> {
+        // The machine's temporary files stay hidden, even if their directory is on PATH.
+        if dir == Path::new("/tmp") {
+            return Ok(());
+        }
         expose(dir)?;
 
         let Some(prefix) = dir.parent() else { return Ok(()) };
@@ -159,6 +164,23 @@ impl FileSystemView<'_> {
         }
         Ok(())
     }
+}
+
+/// Gives a cell its own writable `/tmp`. Installations that the view exposes below `/tmp` remain visible and read-only.
+///
+/// # Errors
+/// Returns an error if a mount fails.
+pub(super) fn mount_private_tmp() -> io::Result<()> {
+    // The descriptor still refers to the view's directory after the mount has covered it.
+    let covered = File::open("/tmp")?;
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+    mount(Some("tmpfs"), "/tmp", Some("tmpfs"), flags, Some("mode=1777,size=256m"))?;
+
+    for entry in fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))? {
+        let entry = entry?;
+        bind_mount(&entry.path(), &Path::new("/tmp").join(entry.file_name()))?;
+    }
+    Ok(())
 }
 
 /// Creates `/dev` below `root`, with the [`DEVICES`] and the usual links.
@@ -222,15 +244,20 @@ fn expose(path: &Path) -> io::Result<()> {
         return symlink(fs::read_link(path)?, staged);
     }
 
-    // Create a mount point of the same kind as the source. A dangling link has nothing to mount.
+    bind_mount(path, &staged)
+}
+
+/// Creates `target` as a file or directory like `path`, and mounts `path` and the mounts below it there.
+fn bind_mount(path: &Path, target: &Path) -> io::Result<()> {
+    // A dangling link has nothing to mount.
     let Ok(source) = path.metadata() else { return Ok(()) };
     if source.is_dir() {
-        fs::create_dir(&staged)?;
+        fs::create_dir(target)?;
     } else {
-        File::create(&staged)?;
+        File::create(target)?;
     }
 
-    mount(Some(path), &staged, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
+    mount(Some(path), target, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
         .map_err(|error| with_context(&path_string(path), &error))
 }
 

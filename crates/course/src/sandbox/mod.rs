@@ -108,7 +108,7 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     fail(match error.kind() {
         ErrorKind::NotFound => format!(
             "program `{name}` not found in the sandbox, which contains only system-wide software, the \
-             submission, and the directories on PATH that are not below /tmp"
+             submission, and the directories on PATH"
         ),
         _ => format!("cannot start `{name}`: {error}"),
     })
@@ -133,10 +133,9 @@ fn become_nobody() -> io::Result<()> {
 /// Sets up the mounts, limits and system call filters of a cell. Must be called by the cell's first process. The
 /// restrictions also apply to all descendants of that process.
 fn confine() -> io::Result<()> {
-    let mount_new = |fs_type, target, flags, options| mount(Some(fs_type), target, Some(fs_type), flags, options);
-    let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    mount_new("proc", "/proc", base_flags | MsFlags::MS_NOEXEC, None)?;
-    mount_new("tmpfs", "/tmp", base_flags, Some("mode=1777,size=256m"))?;
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)?;
+    file_system_view::mount_private_tmp()?;
 
     // Make these processes the first victims of the OOM killer.
     fs::write("/proc/self/oom_score_adj", "1000")?;
