@@ -70,6 +70,19 @@ fn broken_rule_is_shown_with_its_event_and_no_other_rule() {
 }
 
 #[test]
+fn deleting_committed_entries_is_a_broken_rule_and_not_a_crash() {
+    let deletion = [
+        "const upTo =",
+        "if (commit > 0) return truncateAfter(commit - 1); const upTo =",
+    ];
+    let submission = independent_submission(&[deletion.map(str::to_owned)]);
+
+    let row = first_failure(submission.path(), "log", &[]).unwrap();
+    assert_eq!(row["reason"], "committed_immutable", "{row}");
+    assert!(row["rule"].to_string().contains("never deletes an entry"), "{row}");
+}
+
+#[test]
 fn lack_of_progress_is_shown_with_the_state_of_each_node() {
     let row = first_failure(python_mutant("elections", "equal_timeouts").path(), "elections", &[]).unwrap();
 

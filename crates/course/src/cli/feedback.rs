@@ -152,7 +152,7 @@ impl Feedback {
 
     /// Returns the link and the command, each with its label.
     fn pasteable_lines(&self) -> impl Iterator<Item = (&str, &String)> {
-        let is_violation = matches!(self.reason, Some(FailureReason::Check(_)));
+        let is_violation = self.reason.and_then(FailureReason::failed_check).is_some();
         let command_label = if is_violation {
             "Minimize the run:"
         } else {

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum FailureReason {
     /// A check failed.
     Check(CheckName),
+    /// A node was stopped because it reported a change that breaks a rule of this check. The run records that as a panic.
+    RejectedChange(CheckName),
     /// The run exceeded one of the trial's [`Limits`].
     OverLimit,
     /// Nodes campaigned, but none was elected.
@@ -49,7 +51,7 @@ impl FailureReason {
     /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
     pub(crate) fn name(self) -> &'static str {
         match self {
-            FailureReason::Check(check) => check.name(),
+            FailureReason::Check(check) | FailureReason::RejectedChange(check) => check.name(),
             FailureReason::OverLimit => "over_limit",
             FailureReason::NoLeader => "no_leader",
             FailureReason::NoTimer => "no_timer",
@@ -61,12 +63,22 @@ impl FailureReason {
         }
     }
 
+    /// Returns the check that the run's outcome lists as violated, if the reason is a violation.
+    pub(crate) fn failed_check(self) -> Option<CheckName> {
+        match self {
+            FailureReason::Check(check) => Some(check),
+            FailureReason::RejectedChange(_) => Some(CheckName::Panic),
+            _ => None,
+        }
+    }
+
     /// Returns `true` if the failure concerns the order of events in a run, as opposed to a program that crashes,
     /// hangs, serves nothing or does not report its state.
     pub(crate) fn concerns_algorithm(self) -> bool {
         match self {
             FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
             FailureReason::Inconclusive(_)
+            | FailureReason::RejectedChange(_)
             | FailureReason::OverLimit
             | FailureReason::NoLeader
             | FailureReason::NoTimer => true,
@@ -180,18 +192,35 @@ impl Diagnosis {
                 return Some(with_final_states(Diagnosis::new(FailureReason::OverLimit, excess)));
             }
         }
-        let Some(Violation { check, certificate }) = violation else {
+        let Some(violation) = violation else {
             return diagnose_inconclusive(run).map(with_final_states);
         };
 
         Some(Diagnosis {
-            reason: FailureReason::Check(*check),
-            message: certificate.to_string(),
-            rule: certificate.finding.rule().map(str::to_owned),
             symptom: describe_symptom(cause, symptom),
-            evidence: journaled.collect_evidence(violation),
-            fragment: format_fragment(run, certificate).unwrap_or_default(),
+            evidence: journaled.collect_evidence(Some(violation)),
+            fragment: format_fragment(run, &violation.certificate).unwrap_or_default(),
+            ..diagnose_violation(&journaled, violation)
         })
+    }
+}
+
+/// Returns the reason, message and rule of a violation. A node that was stopped for breaking a rule has not crashed.
+fn diagnose_violation(run: &JournaledRun, violation: &Violation) -> Diagnosis {
+    if let Some((node, event)) = run.find_crash(violation)
+        && let Some(change) = &event.rejected_change
+    {
+        let message = format!("{node} reported that {}. Rule: {}", change.description, change.rule);
+        return Diagnosis {
+            rule: Some(change.rule.to_owned()),
+            ..Diagnosis::new(FailureReason::RejectedChange(change.check), message)
+        };
+    }
+
+    let Violation { check, certificate } = violation;
+    Diagnosis {
+        rule: certificate.finding.rule().map(str::to_owned),
+        ..Diagnosis::new(FailureReason::Check(*check), certificate.to_string())
     }
 }
 

@@ -62,6 +62,16 @@ impl<'a> JournaledRun<'a> {
         })
     }
 
+    /// Returns the node that was stopped and the event that it was handling, if `violation` is a crash in an event.
+    pub(super) fn find_crash(&self, violation: &Violation) -> Option<(HostId, &HandledEvent)> {
+        if violation.check != CheckName::Panic {
+            return None;
+        }
+
+        let panic = self.find_event(violation)?;
+        Some((panic.host, self.handled_until(panic).last()?))
+    }
+
     fn events_of(&self, node: HostId) -> impl DoubleEndedIterator<Item = &Event> {
         self.run.trace.events.iter().filter(move |event| event.host == node)
     }
@@ -337,6 +347,7 @@ mod tests {
             output: output.to_owned(),
             state: Some(follower.clone()),
             timers: Some(Vec::new()),
+            rejected_change: None,
         };
 
         let events: Vec<_> = events.iter().map(handle).collect();

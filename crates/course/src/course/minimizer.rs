@@ -1,6 +1,6 @@
 //! Minimizes a program's failing run, keeping its cause.
 
-use super::diagnosis::{Diagnosis, FailureReason};
+use super::diagnosis::Diagnosis;
 use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunError};
@@ -88,9 +88,7 @@ pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Resul
 fn reduce(runner: &TrialRunner, diagnosed: &mut DiagnosedRun, budget_ms: u64) -> Option<Reduction> {
     let original_run = diagnosed.run.as_ref()?;
     let original = &diagnosed.diagnosis;
-    let FailureReason::Check(check) = original.reason else {
-        return None;
-    };
+    let check = original.reason.failed_check()?;
 
     let recording = original_run.to_recording();
     let oracle = SameCauseOracle {

@@ -3,6 +3,7 @@
 use schism::host::{Host, lock};
 use schism::trace::HostId;
 use schism::trace::time::ScenarioTime;
+use schism_core::check::CheckName;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
@@ -35,6 +36,17 @@ pub struct RaftSummary {
     pub match_index: BTreeMap<HostId, u64>,
 }
 
+/// A change of state that Raft forbids, and that stopped the node before it reached the trace and its checks.
+#[derive(Debug)]
+pub struct RejectedChange {
+    /// The check to which the rule belongs.
+    pub check: CheckName,
+    /// The rule, with its source.
+    pub rule: &'static str,
+    /// A description of the change.
+    pub description: String,
+}
+
 /// An event that a node has received, and its effects.
 #[derive(Debug)]
 pub struct HandledEvent {
@@ -50,6 +62,8 @@ pub struct HandledEvent {
     pub state: Option<RaftSummary>,
     /// The names of its pending timers afterwards, or `None` if the process ended before its last action.
     pub timers: Option<Vec<String>>,
+    /// The change for which the node was stopped, if any.
+    pub rejected_change: Option<RejectedChange>,
 }
 
 #[derive(Default)]
@@ -97,6 +111,7 @@ impl EventJournal {
             output: String::new(),
             state: None,
             timers: None,
+            rejected_change: None,
         });
     }
 

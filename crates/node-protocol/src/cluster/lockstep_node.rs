@@ -349,9 +349,13 @@ impl RunningNode<'_> {
             node_by_name: &|name| cluster.router.node_by_name(name),
             leader_of: &|term| lock(&cluster.leaders).get(&term)?.first().copied(),
         };
-        let events = self
+        let applied = self
             .raft
-            .apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
+            .apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context);
+        if let Err(error) = &applied {
+            self.update_journal(|handled| handled.rejected_change = error.rejected_change());
+        }
+        let events = applied?;
 
         let mut deferred = Vec::new();
         for event in events {

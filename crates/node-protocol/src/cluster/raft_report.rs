@@ -3,8 +3,9 @@
 //! that the process recovered.
 
 use super::abbreviation::abbreviate;
-use super::event_journal::RaftSummary;
+use super::event_journal::{RaftSummary, RejectedChange};
 use schism::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+use schism_core::check::CheckName;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -41,6 +42,29 @@ pub(crate) enum ReportError {
     InvalidSnapshot { index: u64, term: u64 },
     #[error("`snapshot_index` went from {old} back to {new}, so an older snapshot has replaced a newer one")]
     OlderSnapshot { old: u64, new: u64 },
+}
+
+impl ReportError {
+    /// Returns the change that breaks a rule of Raft, or `None` if the report may merely be malformed.
+    pub(crate) fn rejected_change(&self) -> Option<RejectedChange> {
+        let (check, rule) = match self {
+            ReportError::CommittedEntriesDeleted { .. } => (
+                CheckName::CommittedImmutable,
+                "a node never deletes an entry that it has committed (Raft paper, sections 5.3 and 5.4)",
+            ),
+            ReportError::OlderSnapshot { .. } => (
+                CheckName::Monotonic,
+                "a snapshot never takes a node back to an earlier state (Raft paper, figures 2 and 13)",
+            ),
+            _ => return None,
+        };
+
+        Some(RejectedChange {
+            check,
+            rule,
+            description: self.to_string(),
+        })
+    }
 }
 
 /// The body of a `raft` action. A missing field is unchanged.
