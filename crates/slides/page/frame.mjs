@@ -81,10 +81,11 @@ function drawPageNumber({ number, total }) {
 }
 
 /**
+ * Draws the titled cluster diagrams of a slide, at their position in its frame.
  * @param {Slide} slide
  * @param {Playhead} playhead
  */
-function drawPanels({ panels }, { t, speed }) {
+export function drawPanels({ panels }, { t, speed }) {
   const width = (PICTURES.width + PANEL_GAP) / panels.length - PANEL_GAP;
   const titleArea = { x: GAP / 2, y: -PANEL_TITLE_HEIGHT, width: width - GAP, height: PANEL_TITLE_HEIGHT };
 
