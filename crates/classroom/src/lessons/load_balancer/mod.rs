@@ -194,9 +194,16 @@ impl LoadBalancer {
         self.health_checks_s() + self.failed_check_s()
     }
 
-    fn failing_window(&self) -> Period {
+    /// Returns the measurement window while a server is failing. It starts once the health checks have had their effect.
+    fn failing_window(&self, config: &VariantConfig) -> Period {
+        let checks_s = if config.has_deep_checks {
+            self.ejection_s()
+        } else {
+            self.health_checks_s()
+        };
+
         Period::new(
-            self.fails_at_s() + self.ejection_s(),
+            self.fails_at_s() + checks_s,
             self.fails_at_s() + self.failing_s - self.timeout_s,
         )
     }
@@ -357,7 +364,7 @@ impl LoadBalancer {
         };
 
         if !config.has_deep_checks {
-            let requests = self.requests_per_s * self.failing_window().duration_s();
+            let requests = self.requests_per_s * self.failing_window(config).duration_s();
             let tolerance = Self::fraction_tolerance(config.policy, sent, requests);
             claims.add(ERROR_RATE, name, (100.0 * sent, "%"), tolerance, rationale);
             return;

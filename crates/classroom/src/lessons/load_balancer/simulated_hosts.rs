@@ -201,7 +201,7 @@ impl Sim {
         // A request's kind is its client.
         let affected: BTreeSet<u32> = slow.unserved().iter().map(|request| request.kind).collect();
 
-        let failing = requests.offered_in(params.failing_window());
+        let failing = requests.offered_in(params.failing_window(&variant_config(self.variant)));
         let incident_ends_s = params.fails_at_s() + params.failing_s + params.timeout_s;
         let incident = requests.offered_in(Period::new(params.fails_at_s(), incident_ends_s));
         let errors = incident.filter(|request| request.detail.is_error).count();
