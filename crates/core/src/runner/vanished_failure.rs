@@ -1,6 +1,7 @@
 //! Tests whether a recorded failure that no longer occurs has been fixed, or is only missed by this schedule.
 
 use super::{Capture, Runner};
+use crate::progress::Activity;
 use crate::run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement, Verdict};
 use crate::scenario::{Recording, RunSpec};
 use serde::Serialize;
@@ -50,8 +51,10 @@ pub fn investigate(
         return Ok(None);
     }
 
+    let activity = Activity::begin("the search for another failing schedule".into());
     let mut schedules = OtherSchedules::default();
     for offset in 1..=SCHEDULES {
+        activity.set_step(format!("running schedule {offset} of {SCHEDULES}"));
         let seed = recording.spec.seed.wrapping_add(offset);
         match run_to_verdict(runner, &recording.spec.with_seed(seed))? {
             Verdict::Pass => schedules.passed += 1,
