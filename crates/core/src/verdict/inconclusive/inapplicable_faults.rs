@@ -166,9 +166,7 @@ impl<'a> ObservedFeatures<'a> {
             LinkClass::WithClient => "between clients and nodes",
         };
         let name = fault.name();
-        let message = format!(
-            "{name} has no effect: nothing was sent {between} through the host (Host::connect, Host::transport)"
-        );
+        let message = format!("{name} has no effect: nothing was sent {between} on the simulated network");
         Some(FaultStatus::Untested(Cause::Unsupported, message))
     }
 
