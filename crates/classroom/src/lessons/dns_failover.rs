@@ -31,8 +31,8 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
-const TTL_HOUR: &str = "ttl-hour";
-const TTL_MINUTE: &str = "ttl-minute";
+const LONG_TTL: &str = "long-ttl";
+const SHORT_TTL: &str = "short-ttl";
 const LOWERED_IN_TIME: &str = "lowered-in-time";
 const LOWERED_LATE: &str = "lowered-late";
 const RESOLVER: &str = "one-resolver";
@@ -85,7 +85,7 @@ impl DnsFailover {
     /// Returns the TTL that the authoritative server hands out at time `t_s`.
     fn ttl_s(&self, variant: &str, t_s: f64) -> u32 {
         let lowered_s = match variant {
-            TTL_HOUR | RESOLVER | CRASHED_SERVER => f64::INFINITY,
+            LONG_TTL | RESOLVER | CRASHED_SERVER => f64::INFINITY,
             LOWERED_IN_TIME => self.move_at_min - self.old_ttl_s(),
             LOWERED_LATE => self.move_at_min - self.late_fraction * self.old_ttl_s(),
             _ => f64::NEG_INFINITY,
@@ -156,7 +156,7 @@ impl DnsFailover {
         let rationale = "the fraction of caches whose record had more than half of its TTL left at the move";
         let stale = self.cached_fraction(old_ttl_s, half_ttl_s);
         let tolerance = self.sampling_tolerance(stale, 0.15 * stale);
-        predict(TTL_HOUR, stale, tolerance, rationale);
+        predict(LONG_TTL, stale, tolerance, rationale);
         predict(CRASHED_SERVER, stale, tolerance, rationale);
 
         let rationale = "only records that were cached before the TTL was lowered are still valid at this time";
@@ -176,7 +176,7 @@ impl DnsFailover {
         predict(KEEP_ALIVE, connected_fraction, tolerance, rationale);
 
         let rationale = "every cached record of the old address has expired by then";
-        predict(TTL_MINUTE, 0.0, Absolute(1.0), rationale);
+        predict(SHORT_TTL, 0.0, Absolute(1.0), rationale);
         predict(LOWERED_IN_TIME, 0.0, Absolute(1.0), rationale);
 
         let rationale = "the load balancer's address never changes";
@@ -186,7 +186,7 @@ impl DnsFailover {
 
     /// Predicts the load on the authoritative server.
     fn add_query_predictions(&self, claims: &mut Predictions) {
-        for (variant, ttl_min) in [(TTL_HOUR, self.old_ttl_min), (TTL_MINUTE, self.new_ttl_min)] {
+        for (variant, ttl_min) in [(LONG_TTL, self.old_ttl_min), (SHORT_TTL, self.new_ttl_min)] {
             let queries = self.total_requests_per_min() / (1.0 + self.requests_per_min * f64::from(ttl_min));
             claims.add(
                 QUERIES,
@@ -206,14 +206,14 @@ impl DnsFailover {
         let client_rate = self.requests_per_min;
         let failed = self.total_requests_per_min() * client_rate * ttl_s.powi(2) / 2.0 / (1.0 + client_rate * ttl_s);
         let rationale = "every request that uses a stale record fails, whether the old server is down or refuses it";
-        for variant in [TTL_HOUR, CRASHED_SERVER] {
+        for variant in [LONG_TTL, CRASHED_SERVER] {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
 
         let rationale = "one round trip to connect and one for the 503";
         claims.add(
             FAILURE_LATENCY,
-            TTL_HOUR,
+            LONG_TTL,
             (4.0 * self.one_way_s(), "min"),
             Relative(0.15),
             rationale,
@@ -266,7 +266,7 @@ impl DnsFailover {
     fn add_last_stale_request_predictions(&self, claims: &mut Predictions) {
         claims.add(
             LAST_STALE_REQUEST,
-            TTL_HOUR,
+            LONG_TTL,
             (self.old_ttl_s(), "min"),
             Relative(0.1),
             "one full TTL, because some client resolved the name just before the move",

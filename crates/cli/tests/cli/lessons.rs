@@ -511,7 +511,7 @@ fn edited_split_brain_lesson_describes_its_own_runs() {
 fn no_request_is_refused_before_the_dns_move() {
     let file = lessons::find_lesson("dns-failover").unwrap();
     for seed in 0..3 {
-        let comparison = lessons::compare_variants(&*file.model, file.model.variant("ttl-hour"), seed).unwrap();
+        let comparison = lessons::compare_variants(&*file.model, file.model.variant("long-ttl"), seed).unwrap();
         let rows = &comparison.runs[0].results.evidence[0].rows;
         let refused = |row: &Vec<String>| row[3].parse::<u32>().unwrap();
         let (before, after): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row[0].starts_with('-'));
