@@ -165,7 +165,7 @@ enum OutputFormat {
 /// The arguments that select a scenario and its checker budget.
 #[derive(Args)]
 pub struct ScenarioArgs {
-    /// Name of a built-in scenario (see `schism list`), or path to a scenario file.
+    /// Name of a built-in scenario (see `schism list`), or path to a scenario file or a recording.
     pub scenario: String,
     /// Step limit for the search checker; reaching it makes the verdict inconclusive.
     #[arg(long, value_name = "STEPS")]

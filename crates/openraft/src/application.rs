@@ -35,7 +35,7 @@ pub trait Application: Sized + 'static {
     type State: PartialEq + Debug;
 
     /// Returns the ID and the description of a member. Different numbers must give different IDs, in any order. The
-    /// numbers are below 100, and a node with a new disk gets a new one.
+    /// numbers are 10 to 99: `n1` usually gets 10, `n2` 20 and so on, and a node with a new disk the next one.
     fn node(&self, number: u64) -> (NodeIdOf<Self::Config>, NodeOf<Self::Config>);
 
     /// Opens a node's storage. This is called at each start, and once for the reference state machine. Tasks that it

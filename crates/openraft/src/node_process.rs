@@ -216,7 +216,7 @@ impl<A: Application> NodeProcess<A> {
         let state = match self.run.application.read(&self.node).await {
             Ok(state) => state,
             Err(error) => {
-                tracing::info!("`read` has failed: {error}");
+                tracing::info!("a read was refused: {error}");
                 return self.refuse();
             }
         };

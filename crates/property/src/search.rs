@@ -107,7 +107,8 @@ pub fn check_property(
         (Some(SearchEnd::NoVerdict(error)), _) => Err(Failure::NoVerdict { number: tried, error }),
         (None, Err(error @ TestError::Fail(..))) => panic!("{error}"),
         (None, Ok(())) if coverage.cases() > 0 => {
-            println!("The property holds in all {tried} cases.");
+            let conclusive = coverage.cases();
+            println!("None of {tried} cases failed, and {conclusive} of them were conclusive.");
             Ok(coverage)
         }
         (None, _) => Err(Failure::Inconclusive {

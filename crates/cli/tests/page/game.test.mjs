@@ -5,6 +5,7 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
+import { newOwnerMark } from "../../../playground/page/class/sale_results.mjs";
 import { accessibilityViolations, launchBrowser, schismBinary, servePlayground, visit, waitUntil } from "./browser.mjs";
 
 const PHONES = 4;
@@ -242,3 +243,11 @@ async function checkSharedLinks(page) {
   assert.deepEqual(opened.errors, []);
   await opened.context.close();
 }
+
+test("a seat that the replay sells twice is not explained by other routes", () => {
+  const sold = (owner, receipts) => ({ list: owner, receipts, waited: [] });
+  const mark = (replay) => newOwnerMark({ seat: "14A", runs: [sold("Ana", ["Ana"]), replay] });
+
+  assert.equal(mark(sold("Ben", ["Ana", "Ben"])), null);
+  assert.equal(mark(sold("Ben", ["Ben"])), "*");
+});

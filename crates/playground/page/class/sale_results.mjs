@@ -70,9 +70,13 @@ const invalidReceipts = ({ receipts, list: owner }) => receipts.filter((name) =>
  * Returns the key in `NEW_OWNER_NOTES` if the replay sold a seat to none of its live buyers, or else null.
  * @param {ResultRow} row
  */
-function newOwnerMark({ runs: [live, replay] }) {
+export function newOwnerMark({ runs: [live, replay] }) {
   const buyers = [...live.receipts, live.list].filter(Boolean);
-  if (!replay?.list || !buyers.length || buyers.includes(replay.list)) return null;
+  if (!replay?.list || !buyers.length) return null;
+
+  // If a live buyer has a receipt but not the seat, the replay has sold it twice.
+  const replayBuyers = [...replay.receipts, replay.list];
+  if (buyers.some((name) => replayBuyers.includes(name))) return null;
   return buyers.every((name) => replay.waited.includes(name)) ? "†" : "*";
 }
 

@@ -156,9 +156,12 @@ async fn add_security_headers(request: Request, next: Next) -> Response {
     response
 }
 
-async fn delayed_not_found() -> StatusCode {
+async fn delayed_not_found() -> (StatusCode, &'static str) {
     sleep(WRONG_CODE_DELAY).await;
-    StatusCode::NOT_FOUND
+    (
+        StatusCode::NOT_FOUND,
+        "There is no class at this address. Copy it from the screen, in lower case.",
+    )
 }
 
 /// Returns the token from the request's cookie.

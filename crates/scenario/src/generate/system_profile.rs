@@ -103,6 +103,11 @@ impl SystemProfile {
                 "no node took over within {} s of an isolation; using {declared} election timeout",
                 isolation_ms / 1000
             ));
+            if self.promises_failover {
+                notes.push(
+                    "if no node should take over, put `failover = false` at the top of the system file".to_owned(),
+                );
+            }
         }
 
         if self.latency_ms.is_none() {

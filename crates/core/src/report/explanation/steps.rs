@@ -7,7 +7,7 @@ use super::ViolationContext;
 use crate::check::format_seconds;
 use crate::history::columnar::MAX_TIME;
 use crate::history::{Operation, OperationStatus};
-use crate::kv::{Key, RequestId};
+use crate::kv::{Key, RequestId, Value};
 use crate::metrics::fault_spans::fault_spans;
 use crate::trace::time::ScenarioTime;
 use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
@@ -58,6 +58,7 @@ pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, Option<String>) 
     let mut faults = context.faults();
     let mut elections = context.elections();
     let mut other_lists = [
+        context.ordering_reads(),
         context.cited_reads(),
         context.node_changes(),
         context.message_faults(),
@@ -111,6 +112,19 @@ fn move_latest(list: &mut Vec<Step>, selected: &mut Vec<Step>) {
 /// Returns the last `count` of `items`, or all if there are fewer.
 fn last<T>(items: &[T], count: usize) -> &[T] {
     &items[items.len().saturating_sub(count)..]
+}
+
+/// Returns a read which shows that `value` was stored before `write` began, unless the write of `value` shows that itself.
+fn find_ordering_read<'a>(history: &'a [Operation], value: Value, write: &Operation) -> Option<&'a Operation> {
+    let mut earlier = history
+        .iter()
+        .filter(|other| other.key() == write.key() && other.end < write.start);
+
+    let stores_value = |other: &Operation| other.is_acknowledged_write() && other.op.written_value() == Some(value);
+    if earlier.clone().any(stores_value) {
+        return None;
+    }
+    earlier.find(|other| other.observed_value() == Some(Some(value)))
 }
 
 impl ViolationContext<'_> {
@@ -215,6 +229,22 @@ impl ViolationContext<'_> {
             | EventKind::SnapshotInstalled { .. } => true,
             _ => false,
         }
+    }
+
+    /// Returns the reads which show that a cited read found a value from before a cited write. Without them, a slow write
+    /// of that value would seem to explain the read.
+    fn ordering_reads(&self) -> Vec<Step> {
+        let history = &self.run.history.operations;
+        let cited = last(&self.cited, MAX_CITED_OPERATIONS);
+
+        let mut reads = Vec::new();
+        for write in cited.iter().filter(|operation| operation.is_acknowledged_write()) {
+            let later = cited.iter().filter(|operation| operation.start > write.end);
+            for value in later.filter_map(|operation| operation.observed_value().flatten()) {
+                reads.extend(find_ordering_read(history, value, write));
+            }
+        }
+        reads.into_iter().map(|read| self.operation_step(read)).collect()
     }
 
     /// Returns the events of the reads in the evidence at the nodes, whose state may have changed before the response.
@@ -487,4 +517,30 @@ fn describe_sending(events: &[Event], message: MessageId) -> String {
         format_seconds(events[position].time),
         term.unwrap_or_default()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::{Op, Response};
+    use std::ops::Range;
+
+    fn served(id: u32, op: Op, ms: Range<u64>, outcome: Response) -> Operation {
+        let interval = ScenarioTime::from_millis(ms.start)..ScenarioTime::from_millis(ms.end);
+        Operation::new(id, op, interval, OperationStatus::Ok { outcome, by: None })
+    }
+
+    #[test]
+    fn read_is_needed_only_to_order_overlapping_writes() {
+        let key = Key(0);
+        let first_put = |end_ms| served(0, Op::Put { key, value: 1 }, 0..end_ms, Response::Done);
+        let read = served(1, Op::Get { key }, 10..20, Response::Value(Some(1)));
+        let second_put = served(2, Op::Put { key, value: 2 }, 30..40, Response::Done);
+
+        let overlapping = [first_put(50), read, second_put];
+        assert_eq!(find_ordering_read(&overlapping, 1, &second_put), Some(&read));
+
+        let sequential = [first_put(25), read, second_put];
+        assert_eq!(find_ordering_read(&sequential, 1, &second_put), None);
+    }
 }
