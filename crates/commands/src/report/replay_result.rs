@@ -204,7 +204,9 @@ impl Report for ReplayVerdict {
         for note in entry.notes() {
             text.line(note);
         }
-        if entry.divergence == Divergence::Events && !self.is_overridden && entry.first_diverging_event.is_none() {
+
+        let is_difference_expected = self.is_overridden || entry.result == ReplayStatus::Passes;
+        if entry.divergence == Divergence::Events && !is_difference_expected && entry.first_diverging_event.is_none() {
             text.line("the first differing event is unknown because the recording has no trace file");
         }
     }

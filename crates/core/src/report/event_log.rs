@@ -53,6 +53,7 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
     add_lost_data(run, &mut log);
     add_output(run, &mut log);
     add_attempts(run, &mut log);
+    add_violating_local_reads(run, &mut log);
     add_violations(run, &mut log);
 
     // The whole warm-up has time 0. A fault at that time starts after it, so it is sorted last.
@@ -111,6 +112,40 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
             source: run.trace.name(line.host).to_owned(),
             text: line.text.clone(),
         });
+    }
+}
+
+/// Adds the reads of co-located clients whose acknowledgement is a violation. Only the trace has them.
+fn add_violating_local_reads(run: &CompletedRun, log: &mut Vec<LogEntry>) {
+    let violations = &run.outcome.violations;
+    let is_violating = |event: &Event| {
+        violations
+            .iter()
+            .any(|found| found.certificate.event == Some(event.id()))
+    };
+    let entry = |event: &Event| LogEntry {
+        time: event.time,
+        kind: LogKind::Evidence,
+        host: Some(event.host),
+        source: run.trace.name(event.host).to_owned(),
+        text: describe_event(&run.trace, event),
+    };
+
+    let mut local_reads = BTreeMap::new();
+    for event in &run.trace.events {
+        match event.kind {
+            EventKind::LocalRead { request_id, .. } => {
+                local_reads.insert(request_id, event);
+            }
+            EventKind::Acknowledge { request_id, .. } => {
+                if let Some(read) = local_reads.remove(&request_id)
+                    && is_violating(event)
+                {
+                    log.extend([entry(read), entry(event)]);
+                }
+            }
+            _ => {}
+        }
     }
 }
 
