@@ -49,6 +49,7 @@ impl TestDriver {
             origin,
             failed: trial.failed.clone(),
             details,
+            steps: None,
             minimized: None,
             saved: None,
         };

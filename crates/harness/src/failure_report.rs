@@ -1,7 +1,8 @@
 //! The report that a failing test prints: the failed checks, the evidence, the minimized run, and commands to reproduce
 //! it.
 //!
-//! The report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The commands come last.
+//! Unless it lists steps, the report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The
+//! commands come last.
 
 use crate::repro_command::repro_command;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
@@ -62,12 +63,15 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
 
 fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
     let mut lines = vec![format_headline(test, failing)];
-    lines.extend(format_evidence_and_reduction(failing));
-
     let details = &failing.details;
-    lines.extend_from_slice(&details.table);
-    for attempts in details.attempts.iter().take(MAX_RETRIES) {
-        lines.extend(wrap_lines(attempts, MAX_EVIDENCE_LINES, 2));
+    if let Some(steps) = &failing.steps {
+        lines.extend(steps.lines().map(str::to_owned));
+    } else {
+        lines.extend(format_evidence_and_reduction(failing));
+        lines.extend_from_slice(&details.table);
+        for attempts in details.attempts.iter().take(MAX_RETRIES) {
+            lines.extend(wrap_lines(attempts, MAX_EVIDENCE_LINES, 2));
+        }
     }
     if let Some(fired) = details.sites.format_fired() {
         lines.extend(wrap_lines(&fired, 1, 2));
@@ -169,12 +173,12 @@ fn format_evidence(explanation: &str) -> Vec<String> {
 /// Returns the commands that reproduce a failure, and the paths of the files that were written for it.
 fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
     let replay_command = |file: &Path| repro_command(test, REPLAY_VAR, &display_path(test, file));
-    let command = match &failing.origin {
-        RunOrigin::Seed { seed, .. } => repro_command(test, SEED_ENV_VAR, &seed.to_string()),
-        RunOrigin::Regression(file) | RunOrigin::Replay(file) => replay_command(file),
+    let first_command = match &failing.origin {
+        RunOrigin::Seed { seed, .. } => format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &seed.to_string())),
+        RunOrigin::Regression(file) | RunOrigin::Replay(file) => format!("replay: {}", replay_command(file)),
     };
 
-    let mut lines = vec![format!("reproduce: {command}")];
+    let mut lines = vec![first_command];
     if let Some(minimized) = &failing.minimized {
         lines.push(format!("minimized: {}", replay_command(&minimized.file)));
     }

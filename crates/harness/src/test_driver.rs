@@ -6,7 +6,7 @@ use crate::isolated_runner::{IsolatedRunner, TestRun, Visibility};
 use crate::progress_line::ProgressLine;
 use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
-use crate::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, TestSettings};
+use crate::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_core::plan::create_generator;
 use schism_core::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use schism_core::run::{ErrorClass, RunError, UnmetRequirement, Verdict};
@@ -147,6 +147,7 @@ impl SeedResults {
 pub(crate) struct TestDriver {
     pub runner: Arc<IsolatedRunner>,
     pub input: RunInput,
+    pub replay_report: ReplayReport,
     pub progress: ProgressLine,
 }
 
@@ -509,23 +510,29 @@ impl TestDriver {
             Visibility::Operations
         };
 
-        let failure = |failed, details| {
+        let capture = Capture {
+            report: self.replay_report == ReplayReport::Steps,
+            ..Capture::default()
+        };
+
+        let failure = |failed, details, steps| {
             TestFailure::Violation(Box::new(FailingRun {
                 origin,
                 failed,
                 details,
+                steps,
                 minimized: None,
                 saved: None,
             }))
         };
 
-        match self.runner.run(spec.into(), Capture::default(), visibility) {
+        match self.runner.run(spec.into(), capture, visibility) {
             Ok(run) if run.summary.outcome.verdict == Verdict::Violation => {
                 let failed = FailedCheck::from_violations(&run.summary.outcome.violations);
-                Err(failure(failed, run.details))
+                Err(failure(failed, run.details, run.summary.report))
             }
             Ok(run) => Ok(run.summary),
-            Err(error) => Err(failure(vec![error.into_failure()?], Default::default())),
+            Err(error) => Err(failure(vec![error.into_failure()?], Default::default(), None)),
         }
     }
 

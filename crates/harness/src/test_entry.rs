@@ -10,7 +10,7 @@ use crate::service_adapter::{TestInstance, TestTarget};
 use crate::service_traits::Service;
 use crate::test_driver::{TestDriver, output_dir};
 use crate::test_failure::TestFailure;
-use crate::test_settings::{Isolation, REPLAY_VAR, TestSettings};
+use crate::test_settings::{Isolation, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_core::rng::seed_range::SEED_ENV_VAR;
 use schism_core::run::{RunError, RunTarget};
 use schism_core::scenario::{self, RunInput, RunSettings};
@@ -29,6 +29,7 @@ impl TestSettings {
         let name = self.qualified_name();
         self.run_with_factory(
             move |settings| factory().instantiate(&name, settings),
+            ReplayReport::Operations,
             TestDriver::search_seeds,
         );
     }
@@ -45,6 +46,7 @@ impl TestSettings {
         let name = self.qualified_name();
         self.run_with_factory(
             move |settings| Ok(scripted_run::instantiate(&name, factory(), settings, test_fn)),
+            ReplayReport::Operations,
             TestDriver::search_seeds,
         );
     }
@@ -74,7 +76,7 @@ impl TestSettings {
             })
         };
 
-        self.run_with_factory(instantiate, |driver| {
+        self.run_with_factory(instantiate, ReplayReport::Steps, |driver| {
             search(SearchRunner(driver)).map_err(TestFailure::Search)
         });
     }
@@ -82,6 +84,7 @@ impl TestSettings {
     fn run_with_factory(
         &self,
         factory: impl Fn(&RunSettings) -> Result<TestInstance, RunError> + Send + Sync + 'static,
+        replay_report: ReplayReport,
         search: impl FnOnce(&TestDriver) -> Result<(), TestFailure>,
     ) {
         let shows_output = [SEED_ENV_VAR, REPLAY_VAR]
@@ -111,6 +114,7 @@ impl TestSettings {
             let driver = TestDriver {
                 runner,
                 input,
+                replay_report,
                 progress: ProgressLine::start(),
             };
             driver.run_test(search)

@@ -42,6 +42,8 @@ pub(crate) struct FailingRun {
     pub failed: Vec<FailedCheck>,
     /// The details of the minimized run, or of the original one if there is none.
     pub details: RunDetails,
+    /// The steps that led to the violation, if the report shows those instead of the operations.
+    pub steps: Option<String>,
     /// The minimized run, if shrinking succeeded.
     pub minimized: Option<MinimizedRun>,
     /// The path of the saved regression file, if saving was requested.

@@ -41,6 +41,15 @@ pub enum Isolation {
     Thread,
 }
 
+/// The way in which a test explains the violation of a replayed recording.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReplayReport {
+    /// The evidence of the check, and the operations that it involves.
+    Operations,
+    /// The steps that led to the violation, as in the failure of a property test.
+    Steps,
+}
+
 /// The settings specified by the test attribute.
 #[derive(Debug, Clone)]
 pub struct TestSettings {

@@ -139,10 +139,12 @@ fn failure_shrinks_to_the_simplest_command_and_replays_until_it_is_fixed() {
     let phrases = ["the invariant does not hold", &format!("state: {{0: {LARGE_VALUE}}}")];
     let report = assert_reports(&mut command, &phrases);
 
-    let (_, replay) = report.split_once("replay: SCHISM_REPLAY=").unwrap();
+    let (_, minimized) = report.split_once("minimized to this run:").unwrap();
+    let (steps, replay) = minimized.split_once("replay: SCHISM_REPLAY=").unwrap();
     let (recording, _) = replay.split_once(" cargo ").unwrap();
     command.env("SCHISM_REPLAY", recording.trim_matches('\''));
-    assert_reports(&mut command, &phrases);
+    let replayed = assert_reports(&mut command, &phrases);
+    assert!(replayed.contains(&format!("{steps}replay: ")), "{replayed}");
 
     let output = command.env_remove(BUG_VAR).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
