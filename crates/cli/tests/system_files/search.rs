@@ -74,12 +74,13 @@ fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
 fn promise_of_failover_must_be_exercised() {
     let dir = write_store();
     edit(&dir, "store.toml", "failover = false", "failover = true");
-    assert_prints(
+    let output = assert_prints(
         &dir,
         &format!("{SEARCH} --seeds 1..2"),
         exit::VIOLATION,
         "connected_majority: no operations are served",
     );
+    assert!(output.contains("put `failover = false`"), "{output}");
 
     assert_prints(
         &dir,

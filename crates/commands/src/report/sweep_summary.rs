@@ -319,11 +319,10 @@ fn write_symptoms(text: &mut TextBuilder, summary: &SweepSummary) {
 
 /// Lists the properties that some seeds should have checked but did not, and the checks and faults that none has tested.
 fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
-    let counts = summary
-        .properties
-        .iter()
-        .filter_map(|(check, counts)| Some((check.name(), counts.get("not_checked")?)));
-    let not_checked = counts.map(|(check, seeds)| format!("{check} in {}", pluralize(*seeds, "seed")));
+    let not_checked = summary.first_unchecked_seeds.iter().map(|(check, first_seed)| {
+        let seeds = pluralize(summary.properties[check]["not_checked"], "seed");
+        format!("{} in {seeds} (first: seed {first_seed})", check.name())
+    });
     write_metric(text, "not checked", format_list("", not_checked));
 
     if is_about_violations(summary) {

@@ -4,7 +4,7 @@ use super::log::{AbortedSeed, LogHeader};
 use crate::CommandStatus;
 use schism_core::check::CheckName;
 use schism_core::fault::kinds::FaultKindId;
-use schism_core::run::{ErrorClass, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
+use schism_core::run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
 use schism_core::scenario::{CoveragePoint, ScheduleBound};
 use schism_core::sweep::{SeedReport, SeedTally, TallyRule};
 use schism_core::trace::time::DurationExt;
@@ -44,6 +44,9 @@ pub(crate) struct SweepSummary {
     pub symptoms: BTreeMap<String, SymptomGroup>,
     /// For each property, the number of seeds with each status.
     pub properties: BTreeMap<CheckName, BTreeMap<&'static str, u64>>,
+    /// For each property, the lowest seed that should have checked it but did not.
+    #[serde(skip)]
+    pub first_unchecked_seeds: BTreeMap<CheckName, u64>,
     /// The number of seeds in which the harness panicked or returned an error.
     pub panics: u64,
     /// The number of seeds that stopped advancing.
@@ -231,6 +234,11 @@ impl SweepSummary {
         for (check, status) in &outcome.properties.0 {
             let seeds_by_status = self.properties.entry(*check).or_default();
             *seeds_by_status.entry(status.name()).or_default() += 1;
+
+            if matches!(status, PropertyStatus::NotChecked { .. }) {
+                let first_seed = self.first_unchecked_seeds.entry(*check).or_insert(outcome.seed);
+                *first_seed = outcome.seed.min(*first_seed);
+            }
         }
 
         let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
@@ -347,9 +355,12 @@ fn uncovered_pairs(sets: &BTreeSet<BTreeSet<FaultKindId>>) -> Vec<[FaultKindId; 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Report;
     use crate::sweep_results::log::test_header;
     use crate::test_fixtures;
     use schism_core::check::Violation;
+    use schism_core::report::text::TextBuilder;
+    use schism_viewer::terminal_style::TerminalStyle;
 
     fn aborted(cause: ErrorClass) -> AbortedSeed {
         AbortedSeed {
@@ -425,6 +436,21 @@ mod tests {
         let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
         assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
         assert_eq!(summary.seeds_per_minute, 210.0, "7 seeds in 2 seconds");
+    }
+
+    #[test]
+    fn unchecked_property_is_reported_with_its_lowest_seed() {
+        let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
+        let mut outcome = split_brain_outcome();
+        let status = PropertyStatus::NotChecked { reason: String::new() };
+        outcome.properties.0.insert(CheckName::Liveness, status);
+        for seed in [5, 3, 8] {
+            outcome.seed = seed;
+            summary.add(&outcome);
+        }
+
+        let text = TextBuilder::build(TerminalStyle::PLAIN, |text| summary.write_text(text));
+        assert!(text.contains("liveness in 3 seeds (first: seed 3)"), "{text}");
     }
 
     #[test]
