@@ -126,7 +126,7 @@ function drawChoices(choices, answer, votes) {
       {},
       shape("rect", { ...area, rx: 8, fill: isAnswer ? THEME.good : "none", stroke: THEME.faint }),
       votes && drawVotes(votes, index, area, fill),
-      drawParagraph(isAnswer ? "\u2713" : choiceLetter(index), letterArea, { size: 26, isBold: true, fill }),
+      drawParagraph(choiceLetter(index), letterArea, { size: 26, isBold: true, fill }),
       drawParagraph(text, textArea, { size: 26, fill }),
     );
   });

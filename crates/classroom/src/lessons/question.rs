@@ -280,7 +280,11 @@ impl Question {
         };
 
         let unit = claim.map_or("", |claim| claim.unit.as_str());
-        let format_value = |value: f64| format!("{value:.1} {unit}").trim_end().to_string();
+        let format_value = |value: f64| {
+            let rounded = format!("{value:.1}");
+            let digits = rounded.strip_suffix(".0").unwrap_or(&rounded);
+            format!("{digits} {unit}").trim_end().to_string()
+        };
         let solution = measured.map_or("not measured".into(), format_value);
         let is_approximate = is_correct && number.is_some_and(|number| format_value(number) != solution);
 
