@@ -2,6 +2,9 @@
 //!
 //! The items between braces may come in any order, because equal hash maps and sets list theirs differently. The fields
 //! of a struct have names, so they cannot be confused.
+//!
+//! Every entry is hashed, so the hash is computed without the allocations that sorting needs. Only the text of a
+//! violation is sorted.
 
 use schism_core::rng;
 use std::fmt::Debug;

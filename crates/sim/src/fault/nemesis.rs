@@ -295,10 +295,7 @@ impl Nemesis {
             return None;
         }
 
-        let isolation = Isolate {
-            target: FaultParameterSampler::leader_target(),
-            from_clients: false,
-        };
+        let isolation = Isolate::new(FaultParameterSampler::leader_target());
         Some(Fault::new(self.until_ms, Some(self.failover_ms), isolation).with_origin(Origin::Generated))
     }
 

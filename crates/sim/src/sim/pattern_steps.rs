@@ -563,10 +563,7 @@ impl<'a> Steps<'a, '_> {
     }
 
     fn isolate(&self, node: HostId) -> FaultGuard<'a> {
-        self.context.inject(Isolate {
-            target: self.target(node),
-            from_clients: false,
-        })
+        self.context.inject(Isolate::new(self.target(node)))
     }
 
     fn hold(&self, node: HostId) -> FaultGuard<'a> {
@@ -580,10 +577,9 @@ impl<'a> Steps<'a, '_> {
     fn power_off(&mut self, node: HostId, at_operation: Option<u64>) -> FaultGuard<'a> {
         let torn = at_operation.is_some() || self.sampler.one_in(2);
         self.context.inject(PowerLoss {
-            target: self.target(node),
             torn,
             at_operation,
-            from_seek: false,
+            ..PowerLoss::new(self.target(node))
         })
     }
 

@@ -115,10 +115,7 @@ mod tests {
         // East has nodes 1 to 3 and client host 6. West has nodes 4 and 5 and client host 7.
         let leader = Some(5);
 
-        let from_nodes = Isolate {
-            target: target("@leader"),
-            from_clients: false,
-        };
+        let from_nodes = Isolate::new(target("@leader"));
         let node_links = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)]);
         assert_eq!(partitioned_links(&started(from_nodes, leader)), node_links);
 
@@ -133,10 +130,7 @@ mod tests {
     #[test]
     fn isolated_site_loses_only_its_links_to_other_nodes() {
         // East has nodes 1 to 3 and client host 6. West has nodes 4 and 5 and client host 7.
-        let isolate_west = Isolate {
-            target: target("west"),
-            from_clients: false,
-        };
+        let isolate_west = Isolate::new(target("west"));
         let links = partitioned_links(&started(isolate_west, None));
         assert!(links.contains(&(4, 1)), "a node of the site cannot reach other nodes");
         assert!(links.contains(&(7, 1)), "the site's clients cannot reach other nodes");
