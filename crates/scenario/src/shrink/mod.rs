@@ -162,8 +162,8 @@ pub fn shrink(
     Ok(build_result(search, before, check, finished))
 }
 
-/// Makes the script list the operations that the certificate cites, with small IDs and values. This takes few runs, and
-/// ignores the budget.
+/// Makes the script list the operations that the certificate cites, with small IDs and values. The few runs that
+/// this requires ignore the budget.
 fn make_script_readable(search: &mut ShrinkSearch<'_>, check: Failure) {
     search.require_scripted_evidence();
     if !search.cites_no_probe() {
@@ -190,11 +190,15 @@ fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) {
     search.allow_unscripted_evidence();
 }
 
-/// Tries to remove each of the last operations, because not every probe that was added is needed.
+/// Removes operations, because not every probe that was added is needed. Only the last few are tried beyond the budget.
 fn remove_unnecessary_probes(search: &mut ShrinkSearch<'_>) {
     let operations = search.best().script.len();
     for index in (0..operations).rev().take(MAX_READABLE_ITEMS) {
         search.try_ignoring_budget(list_reductions::without_operations(search.best(), index, index + 1));
+    }
+
+    if operations > MAX_READABLE_ITEMS {
+        reduce_operations(search, FINEST);
     }
 }
 
@@ -285,7 +289,6 @@ fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
     // The granularity is roughly the largest number of chunks into which a list is split.
     const COARSEST: usize = 8;
     const GROWTH: usize = 8;
-    const FINEST: usize = usize::MAX;
 
     let mut granularity = COARSEST;
     loop {
@@ -325,6 +328,9 @@ fn reduce_initially(search: &mut ShrinkSearch<'_>, title: &str) {
 
 /// The largest number of operations or message faults that is still easy to read.
 const MAX_READABLE_ITEMS: usize = 8;
+
+/// The granularity at which single items are removed from a list.
+const FINEST: usize = usize::MAX;
 
 /// The number of random restarts per round.
 const RESTARTS_PER_ROUND: u64 = 2;

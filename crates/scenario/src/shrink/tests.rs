@@ -780,3 +780,54 @@ fn times_are_rounded_down_but_short_faults_keep_their_duration() {
     let rounded = time_reductions::round_operations(&unaligned, 10);
     assert_eq!(scheduled_ms(&rounded)[0], 1010);
 }
+
+/// An oracle whose probes read one key many times, and then another. That read fails if it follows one of the first key.
+struct ProbingOracle;
+
+impl ProbingOracle {
+    const FIRST_KEY: Key = Key(0);
+    const LAST_KEY: Key = Key(1);
+    const PROBES: u32 = 30;
+
+    fn probe(index: u32) -> ScriptedOp {
+        let is_last = index == Self::PROBES;
+        let key = if is_last { Self::LAST_KEY } else { Self::FIRST_KEY };
+        ScriptedOp {
+            id: 10_000 + index,
+            client: 0,
+            at_us: 1000 * u64::from(index),
+            op: Op::Get { key },
+            fixed_expectation: false,
+            node: None,
+        }
+    }
+}
+
+impl ShrinkOracle for ProbingOracle {
+    fn run(&self, candidate: &RunSpec) -> TrialResult {
+        let probes: Vec<ScriptedOp> = (1..=Self::PROBES).map(Self::probe).collect();
+        let operations = candidate.script.iter().chain(&probes);
+        let failing_read = operations
+            .skip_while(|read| read.op.key() != Self::FIRST_KEY)
+            .find(|read| read.op.key() == Self::LAST_KEY)
+            .unwrap();
+
+        let mut trial = FakeOracle(|spec: &RunSpec| spec.workload.keys > Self::LAST_KEY.0).run(candidate);
+        if let Some(failed) = trial.failed.first_mut() {
+            failed.operations = vec![vec![failing_read.id]];
+        }
+        trial.probes = probes;
+        trial
+    }
+}
+
+#[test]
+fn only_the_necessary_probes_are_added_to_the_script() {
+    let mut recorded = recorded(3);
+    recorded.spec.script.clear();
+
+    let shrunk = shrink(&recorded, BROKEN, &ProbingOracle, &LIMITS).unwrap();
+
+    let keys: Vec<Key> = shrunk.recording.spec.script.iter().map(|read| read.op.key()).collect();
+    assert_eq!(keys, [ProbingOracle::FIRST_KEY, ProbingOracle::LAST_KEY]);
+}
