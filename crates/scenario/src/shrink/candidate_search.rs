@@ -20,6 +20,8 @@ pub(super) struct ShrinkSearch<'a> {
     /// Whether the failure must depend only on scripted operations.
     requires_scripted_evidence: bool,
     limits: ShrinkLimits,
+    /// The part of the budget that becomes available only once unscripted operations may expose the failure.
+    reserved_ms: u64,
     best: Recording,
     trial: TrialResult,
     /// Results of other candidates, keyed by the hash of their serialized form.
@@ -72,6 +74,11 @@ impl<'a> ShrinkSearch<'a> {
         let cites_operations = !trial.cited_operations(check).is_empty();
         let requires_scripted_evidence =
             !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, &recorded.spec);
+        let reserved_ms = if requires_scripted_evidence {
+            limits.simulated_ms / 2
+        } else {
+            0
+        };
 
         Ok(ShrinkSearch {
             oracle,
@@ -79,6 +86,7 @@ impl<'a> ShrinkSearch<'a> {
             must_fail_first: trial.fails_first(check),
             requires_scripted_evidence,
             limits: *limits,
+            reserved_ms,
             best,
             trial,
             cache: BTreeMap::new(),
@@ -113,13 +121,9 @@ impl<'a> ShrinkSearch<'a> {
         self.accepted
     }
 
-    /// Returns `true` if the budget is exhausted or the search is cancelled. Only half of the budget is available
-    /// while the search requires scripted operations to expose the failure.
+    /// Returns `true` if the available budget is exhausted or the search is cancelled.
     pub(super) fn is_exhausted(&self) -> bool {
-        let mut available_ms = self.limits.simulated_ms;
-        if self.requires_scripted_evidence {
-            available_ms /= 2;
-        }
+        let available_ms = self.limits.simulated_ms - self.reserved_ms;
         self.is_cancelled() || self.spent_ms >= available_ms
     }
 
@@ -149,9 +153,11 @@ impl<'a> ShrinkSearch<'a> {
         self.requires_scripted_evidence
     }
 
-    /// Allows the failure to be exposed by the unscripted operations that end every run.
+    /// Allows the failure to be exposed by the unscripted operations that end every run, and makes the whole budget
+    /// available.
     pub(super) fn allow_unscripted_evidence(&mut self) {
         self.requires_scripted_evidence = false;
+        self.reserved_ms = 0;
     }
 
     /// Accepts only candidates from now on whose certificate cites nothing but scripted operations.

@@ -154,28 +154,29 @@ pub fn shrink(
         reduce_to_fixed_point(&mut search);
     }
 
-    let finished = !search.is_exhausted();
-    if !finished && can_test_each_fault(&search) {
+    if search.is_exhausted() && can_test_each_fault(&search) {
         remove_unnecessary_faults(&mut search);
     }
-    make_script_readable(&mut search, check);
+    list_cited_probes(&mut search, check);
+    let finished = !search.is_exhausted();
+
+    renumber_script(&mut search);
     Ok(build_result(search, before, check, finished))
 }
 
-/// Makes the script list the operations that the certificate cites, with small IDs and values. The few runs that
-/// this requires ignore the budget.
-fn make_script_readable(search: &mut ShrinkSearch<'_>, check: Failure) {
-    search.require_scripted_evidence();
-    if !search.cites_no_probe() {
-        list_cited_probes(search, check);
-    }
-
+/// Gives the operations small IDs and values, even if the budget has run out.
+fn renumber_script(search: &mut ShrinkSearch<'_>) {
     search.try_ignoring_budget(script_rewrites::with_small_values(search.best()));
     search.try_ignoring_budget(script_rewrites::with_small_ids(search.best()));
 }
 
 /// Adds the probes that expose the failure to the script, if the run then still fails.
 fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) {
+    search.require_scripted_evidence();
+    if search.cites_no_probe() {
+        return;
+    }
+
     let trial = search.best_trial();
     let candidates = script_rewrites::with_scripted_probes(search.best(), &trial.probes, trial.cited_operations(check));
     for candidate in candidates {

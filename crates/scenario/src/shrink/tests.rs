@@ -821,13 +821,27 @@ impl ShrinkOracle for ProbingOracle {
     }
 }
 
-#[test]
-fn only_the_necessary_probes_are_added_to_the_script() {
+/// Shrinks a failure that only probes expose, with a budget of `simulated_ms`.
+fn shrink_probes(simulated_ms: u64) -> ShrinkResult {
     let mut recorded = recorded(3);
     recorded.spec.script.clear();
+    let limits = ShrinkLimits { simulated_ms, ..LIMITS };
+    shrink(&recorded, BROKEN, &ProbingOracle, &limits).unwrap()
+}
 
-    let shrunk = shrink(&recorded, BROKEN, &ProbingOracle, &LIMITS).unwrap();
+#[test]
+fn only_the_necessary_probes_are_added_to_the_script() {
+    let shrunk = shrink_probes(u64::MAX);
 
     let keys: Vec<Key> = shrunk.recording.spec.script.iter().map(|read| read.op.key()).collect();
     assert_eq!(keys, [ProbingOracle::FIRST_KEY, ProbingOracle::LAST_KEY]);
+}
+
+#[test]
+fn a_search_that_keeps_unnecessary_probes_is_not_finished() {
+    let budgets_ms = (1..100).map(|step| step * 10_000);
+
+    let first_finished = budgets_ms.map(shrink_probes).find(|shrunk| shrunk.finished).unwrap();
+
+    assert_eq!(first_finished.after.operations, 2);
 }
