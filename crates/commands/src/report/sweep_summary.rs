@@ -319,9 +319,9 @@ fn write_symptoms(text: &mut TextBuilder, summary: &SweepSummary) {
 
 /// Lists the properties that some seeds should have checked but did not, and the checks and faults that none has tested.
 fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
-    let not_checked = summary.first_unchecked_seeds.iter().map(|(check, first_seed)| {
-        let seeds = pluralize(summary.properties[check]["not_checked"], "seed");
-        format!("{} in {seeds} (first: seed {first_seed})", check.name())
+    let not_checked = summary.unchecked.iter().map(|(check, seeds)| {
+        let count = pluralize(seeds.count, "seed");
+        format!("{} in {count} (first: seed {})", check.name(), seeds.first)
     });
     write_metric(text, "not checked", format_list("", not_checked));
 

@@ -44,9 +44,9 @@ pub(crate) struct SweepSummary {
     pub symptoms: BTreeMap<String, SymptomGroup>,
     /// For each property, the number of seeds with each status.
     pub properties: BTreeMap<CheckName, BTreeMap<&'static str, u64>>,
-    /// For each property, the lowest seed that should have checked it but did not.
+    /// For each property, the seeds that should have checked it but did not.
     #[serde(skip)]
-    pub first_unchecked_seeds: BTreeMap<CheckName, u64>,
+    pub unchecked: BTreeMap<CheckName, UncheckedSeeds>,
     /// The number of seeds in which the harness panicked or returned an error.
     pub panics: u64,
     /// The number of seeds that stopped advancing.
@@ -122,6 +122,15 @@ pub(crate) struct SweepSummary {
     /// The distinct sets of fault kinds that occurred in one seed.
     #[serde(skip)]
     fault_kind_sets: BTreeSet<BTreeSet<FaultKindId>>,
+}
+
+/// The seeds that should have checked a property but did not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct UncheckedSeeds {
+    /// The number of seeds.
+    pub count: u64,
+    /// The lowest seed.
+    pub first: u64,
 }
 
 /// The seeds that have one symptom.
@@ -236,8 +245,12 @@ impl SweepSummary {
             *seeds_by_status.entry(status.name()).or_default() += 1;
 
             if matches!(status, PropertyStatus::NotChecked { .. }) {
-                let first_seed = self.first_unchecked_seeds.entry(*check).or_insert(outcome.seed);
-                *first_seed = outcome.seed.min(*first_seed);
+                let seeds = self.unchecked.entry(*check).or_insert(UncheckedSeeds {
+                    count: 0,
+                    first: outcome.seed,
+                });
+                seeds.count += 1;
+                seeds.first = seeds.first.min(outcome.seed);
             }
         }
 
