@@ -113,6 +113,8 @@ pub fn render_partitions(title: &str, rows: &str) -> String {
 pub fn embed_modules<'a>(modules: impl IntoIterator<Item = (String, &'a str)>, entry: &str) -> String {
     let mut imports = BTreeMap::new();
     for (specifier, source) in modules {
+        // A checkout with CRLF line endings must produce the same page.
+        let source = source.replace("\r\n", "\n");
         // Without a name, each line of a stack trace would contain the whole URL.
         let named = format!("{source}//# sourceURL={}", specifier.trim_start_matches('#'));
         let url = format!("data:text/javascript;base64,{}", STANDARD.encode(named));
@@ -206,6 +208,12 @@ mod tests {
     #[test]
     fn hash_does_not_depend_on_line_endings() {
         assert_eq!(csp_hash_source("a {\r\n}\r\n"), csp_hash_source("a {\n}\n"));
+    }
+
+    #[test]
+    fn embedded_modules_do_not_depend_on_line_endings() {
+        let embed = |source| embed_modules([("#a".to_owned(), source)], "#a");
+        assert_eq!(embed("run();\r\n"), embed("run();\n"));
     }
 
     #[test]
