@@ -9,6 +9,7 @@ use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
 use super::{process_failures, promised_properties, warm_up_trial};
+use crate::check::leader_tenures::LeaderOverlap;
 use crate::check::split_brain::{SplitBrainParams, SplitBrainReport};
 use crate::check::{
     self, Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, lost_write,
@@ -59,8 +60,8 @@ pub fn check_run(
         history: &history,
         clients: &clients,
     };
-    let mut results = input.run_checks(options)?;
-    let split_brains = std::mem::take(&mut results.split_brain.periods);
+    let results = input.run_checks(options)?;
+    let split_brains = results.split_brains.clone();
     let concurrent_leaders = input.find_concurrent_leaders();
     let (outcome, reasons) = input.decide(results, &concurrent_leaders);
     let exits = input.explained_exits().cloned().collect();
@@ -116,11 +117,19 @@ fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
     executed
 }
 
+/// The results of the checks of the history.
+#[derive(Default)]
+struct HistoryResults {
+    model: ModelCheckResult,
+    split_brains: Vec<LeaderOverlap>,
+    two_writers: Duration,
+}
+
 struct CheckResults {
     is_model_checked: bool,
     violations: Vec<Violation>,
-    /// Its violations have been moved to `violations`.
-    split_brain: SplitBrainReport,
+    split_brains: Vec<LeaderOverlap>,
+    two_writers: Duration,
     recovery: RecoveryResults,
 }
 
@@ -178,7 +187,11 @@ impl CheckInput<'_> {
     }
 
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
-        let (model, split_brain) = self.check_history(options)?;
+        let HistoryResults {
+            model,
+            split_brains,
+            two_writers,
+        } = self.check_history(options)?;
         let mut violations = model.violations;
         self.check_protocol(&mut violations);
         self.check_processes_and_assertions(&mut violations);
@@ -197,13 +210,14 @@ impl CheckInput<'_> {
         Ok(CheckResults {
             is_model_checked: model.linearizable.is_some(),
             violations,
-            split_brain,
+            split_brains,
+            two_writers,
             recovery,
         })
     }
 
     /// Checks the history against the system's model.
-    fn check_history(&self, options: &RunOptions) -> Result<(ModelCheckResult, SplitBrainReport), RunError> {
+    fn check_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
         let Some(checker) = &self.target.checker else {
             return self.check_key_value_history(options);
         };
@@ -216,14 +230,14 @@ impl CheckInput<'_> {
         };
 
         // The writes of other models need not conflict, so they are only measured.
-        let measured = SplitBrainReport {
+        Ok(HistoryResults {
+            model,
+            split_brains: Vec::new(),
             two_writers: self.check_split_brain(&BTreeSet::new()).two_writers,
-            ..SplitBrainReport::default()
-        };
-        Ok((model, measured))
+        })
     }
 
-    fn check_key_value_history(&self, options: &RunOptions) -> Result<(ModelCheckResult, SplitBrainReport), RunError> {
+    fn check_key_value_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
         let history = self.history;
         let report = linearizability::check(history, options.budget);
         linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
@@ -235,12 +249,15 @@ impl CheckInput<'_> {
                 linearizable: Some(false),
                 violations: vec![violation],
             };
-            return Ok((model, SplitBrainReport::default()));
+            return Ok(HistoryResults {
+                model,
+                ..HistoryResults::default()
+            });
         }
 
         let non_linearizable_keys: BTreeSet<Key> = report.witnesses().map(|witness| witness.key).collect();
-        let mut split_brain = self.check_split_brain(&non_linearizable_keys);
-        let mut violations = std::mem::take(&mut split_brain.violations);
+        let split_brain = self.check_split_brain(&non_linearizable_keys);
+        let mut violations = split_brain.violations;
 
         // A linearizable history has no lost writes.
         if !non_linearizable_keys.is_empty() {
@@ -255,7 +272,11 @@ impl CheckInput<'_> {
             linearizable: report.is_linearizable(),
             violations,
         };
-        Ok((model, split_brain))
+        Ok(HistoryResults {
+            model,
+            split_brains: split_brain.periods,
+            two_writers: split_brain.two_writers,
+        })
     }
 
     fn check_split_brain(&self, non_linearizable_keys: &BTreeSet<Key>) -> SplitBrainReport {
@@ -486,7 +507,7 @@ impl CheckInput<'_> {
             violations,
             leader_changes: check::leader_tenures::count_leader_changes(trace),
             leader_overlap_s: check::leader_tenures::total_duration(&overlaps).decimal_secs(),
-            two_writers_s: results.split_brain.two_writers.decimal_secs(),
+            two_writers_s: results.two_writers.decimal_secs(),
             acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
             availability: metrics::availability(&self.spec.settings, self.plan, history, early_end),
             recovered_ms: results.recovery.recovered_after.map(Duration::whole_millis),

@@ -108,7 +108,7 @@ fn retain_operations(base: &RunSpec, keeps: impl Fn(&ScriptedOp) -> bool) -> Run
 /// Returns candidates with fewer keys. The first candidate renumbers the used keys consecutively. The others remove
 /// some of the highest unused keys. Unused keys affect the run because every key is read at the end.
 pub(super) fn fewer_keys(base: &RunSpec) -> Vec<RunSpec> {
-    let used: BTreeSet<Key> = base.script.iter().map(|op| op.op.key()).collect();
+    let used = used_keys(base);
 
     let mut compact = base.clone();
     for scripted in &mut compact.script {
@@ -130,7 +130,6 @@ pub(super) fn fewer_keys(base: &RunSpec) -> Vec<RunSpec> {
 
 /// Returns a candidate for each used key, in which all operations use that key. Two writes to one key show a conflict best.
 pub(super) fn on_one_key(base: &RunSpec) -> Vec<RunSpec> {
-    let used: BTreeSet<Key> = base.script.iter().map(|op| op.op.key()).collect();
     let move_to = |key| {
         edited(base, |spec| {
             for scripted in &mut spec.script {
@@ -138,7 +137,11 @@ pub(super) fn on_one_key(base: &RunSpec) -> Vec<RunSpec> {
             }
         })
     };
-    used.into_iter().map(move_to).collect()
+    used_keys(base).into_iter().map(move_to).collect()
+}
+
+fn used_keys(base: &RunSpec) -> BTreeSet<Key> {
+    base.script.iter().map(|scripted| scripted.op.key()).collect()
 }
 
 /// Replaces the CAS or the delete at position `index` of the script with a put, whose value no other write has.
