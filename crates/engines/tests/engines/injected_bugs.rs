@@ -41,6 +41,19 @@ fn obvious_bugs_are_detected_and_correct_system_passes() {
     }
 }
 
+#[test]
+fn retry_that_is_applied_again_is_named_as_a_repeated_write() {
+    let scenario = load("chaos").unwrap().prefer_fast();
+    let outcome = run_seed(&scenario, Bug::RetryAppliedAgain.system(), 0).outcome;
+
+    let mut findings = outcome
+        .violations
+        .iter()
+        .map(|violation| violation.certificate.to_string());
+    assert!(findings.any(|finding| finding.contains("took effect twice")));
+    assert!(!outcome.violates(CheckName::LostWrite));
+}
+
 /// Returns `true` if every source location in the description of a panic is in this repository.
 fn names_only_own_code(description: &str) -> bool {
     let first_locations = description.split(" s: ").skip(1);

@@ -6,7 +6,7 @@ use schism_core::fault::kinds::{FaultKindId, Isolate};
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::topology::TargetRole;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, Verdict, execute};
+use schism_core::run::{CompletedRun, RunOptions, UnmetRequirement, Verdict, execute};
 use schism_core::scenario::{Scenario, load};
 use schism_core::systems::Deployment;
 use schism_engines::systems::QUORUM;
@@ -43,6 +43,21 @@ fn single_node_runs_without_peers() {
     scenario.settings.names = Default::default();
 
     assert_passes(&run_seed(&scenario, QUORUM, 0).outcome);
+}
+
+/// Every node of this system serves clients, so it cannot run a scenario with a witness as that is written.
+#[test]
+fn witness_that_serves_makes_the_run_inconclusive() {
+    let text = "version = 1
+        name = 'witness'
+        title = 'A pair with a witness'
+        sites = [{ name = 'pair', nodes = 2, clients = 2 }, { name = 'third', nodes = 1, witness = true }]
+        timing = { duration_ms = 6000 }
+        workload = { operations = 100, cas = 0 }";
+    let run = run_seed(&Scenario::parse("witness", text).unwrap(), QUORUM, 0);
+
+    assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
+    assert_eq!(run.outcome.unmet_requirements, [UnmetRequirement::WitnessSupported]);
 }
 
 #[test]
