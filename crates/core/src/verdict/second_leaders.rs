@@ -57,23 +57,31 @@ impl WriteAttempt<'_> {
     /// Returns what this attempt shows about `leader`, which is one of `pair`.
     fn response_of(&self, leader: LeaderTenure, pair: &LeaderPair) -> WriteResponse {
         let attempt = self.attempt;
-        let node = leader.node;
-        match attempt.reply {
-            Some((
+        let was_sent = attempt.node == leader.node && attempt.is_linked && attempt.start >= leader.from;
+        match self.acknowledgement() {
+            None if was_sent => WriteResponse::Withheld,
+            // An earlier write may have been complete before there were two leaders.
+            Some((node, outcome)) if node == leader.node && attempt.start >= pair.from => match outcome {
+                Response::Mismatch { .. } | Response::Unmatched => WriteResponse::Mismatched,
+                _ => WriteResponse::Acknowledged,
+            },
+            // If another node has responded, the client may have sent the write there instead.
+            _ => WriteResponse::NotReached,
+        }
+    }
+
+    /// Returns the node that acknowledged this attempt, and its response.
+    fn acknowledgement(&self) -> Option<(HostId, Response)> {
+        match self.attempt.reply? {
+            (
                 ClientReply::Ok {
                     outcome,
                     acknowledged_by,
                     ..
                 },
                 _,
-            )) if acknowledged_by == node => match outcome {
-                // The write may have been complete before there were two leaders.
-                _ if attempt.start < pair.from => WriteResponse::NotReached,
-                Response::Mismatch { .. } | Response::Unmatched => WriteResponse::Mismatched,
-                _ => WriteResponse::Acknowledged,
-            },
-            _ if attempt.node == node && attempt.is_linked && attempt.start >= leader.from => WriteResponse::Withheld,
-            _ => WriteResponse::NotReached,
+            ) => Some((acknowledged_by, outcome)),
+            _ => None,
         }
     }
 }
@@ -170,7 +178,7 @@ impl CheckInput<'_> {
                      sent it {omission}; {}",
                     format_seconds(pair.from),
                     format_seconds(pair.until),
-                    self.describe_remedy(node)
+                    self.describe_remedy(node, &pair)
                 );
                 return Some(InconclusiveReason::new(UnmetRequirement::LeaderReached, message));
             }
@@ -178,8 +186,14 @@ impl CheckInput<'_> {
         None
     }
 
-    fn describe_remedy(&self, node: HostId) -> String {
-        if self.plan.load.is_balanced {
+    fn describe_remedy(&self, node: HostId, pair: &LeaderPair) -> String {
+        let was_diverted = |sent: &WriteAttempt| {
+            sent.attempt.node == node && sent.acknowledgement().is_some_and(|(responder, _)| responder != node)
+        };
+
+        if self.during(pair, &self.write_attempts()).any(was_diverted) {
+            format!("another node acknowledged the writes for {node}, so make the client use the node that it is given")
+        } else if self.plan.load.is_balanced {
             "add writes to the workload".to_owned()
         } else {
             format!("script a write with `node = \"{node}\"`, or generate the operations without `sticky`")
@@ -191,6 +205,16 @@ impl CheckInput<'_> {
         let client_hosts = self.client_hosts();
         let attempts = self.write_attempts();
         let writers: BTreeSet<u32> = self.during(pair, &attempts).map(|sent| sent.write.client).collect();
+
+        // A client that waits for the result of a read sends nothing else.
+        let is_concurrent_read =
+            |read: &&Operation| !read.op.is_write() && read.start < pair.until && read.end > pair.from;
+        let reads: Vec<&Operation> = self.history.operations.iter().filter(is_concurrent_read).collect();
+        let is_reading = |client: u32, time: ScenarioTime| {
+            reads
+                .iter()
+                .any(|read| read.client == client && (read.start..read.end).contains(&time))
+        };
 
         // Once the workload and the faults are over, the clients only probe, and the final checks find a second leader.
         let spec = &self.plan.spec;
@@ -212,20 +236,13 @@ impl CheckInput<'_> {
                 active.apply(transition, role_holders(&spans, transition.fault as usize));
             }
 
-            let can_write = |client: &u32| {
-                active.are_linked(client_hosts[*client as usize], node) && !self.is_reading(*client, now)
-            };
+            let can_write =
+                |client: &u32| active.are_linked(client_hosts[*client as usize], node) && !is_reading(*client, now);
             if writers.iter().any(can_write) {
                 total += step;
             }
             now += step;
         }
         total
-    }
-
-    /// Returns whether `client` is waiting for the result of a read at `time`. It sends nothing else meanwhile.
-    fn is_reading(&self, client: u32, time: ScenarioTime) -> bool {
-        let mut operations = self.history.operations.iter();
-        operations.any(|read| read.client == client && !read.op.is_write() && (read.start..read.end).contains(&time))
     }
 }

@@ -7,6 +7,7 @@ mod eventual_consistency;
 mod instrumentation;
 mod replicated_store;
 mod scripted_api;
+mod second_leaders;
 mod third_party_services;
 mod unsupported_code;
 

@@ -1,7 +1,7 @@
 //! A client for Redis: a single server, Sentinel or Cluster.
 //!
-//! With Sentinel, the client follows the documented procedure. It queries a sentinel for the leader and keeps its
-//! connection to that server. It queries again when the connection fails or the server reports that it is a replica.
+//! With Sentinel, each command goes to the leader that the sentinel on the chosen node names at that time. A client that
+//! kept its leader until the connection fails would never use a second one.
 //! In a cluster, it follows the redirections `MOVED` and `ASK`, and keeps no map of the slots.
 //!
 //! A server needs only `GET` and `SET`. `optional_writes` and `optional_queries` find out what else it has.
@@ -50,8 +50,8 @@ pub(crate) struct RedisClient {
     port: u16,
     sentinel_port: Option<u16>,
     nodes: usize,
-    /// The idle connections, by client and node. With Sentinel, a client has at most one, to the leader that it last used.
-    connections: RefCell<BTreeMap<(u32, HostId), MultiplexedConnection>>,
+    /// The idle connections, by client, node and port.
+    connections: RefCell<BTreeMap<(u32, HostId, u16), MultiplexedConnection>>,
     /// Whether the servers are in cluster mode, once one has said so.
     is_cluster: Cell<Option<bool>>,
     /// The shard of each node of a cluster, as the number of the first primary of that shard.
@@ -142,23 +142,48 @@ impl RedisClient {
         Ok(connection)
     }
 
-    /// Returns the leader to which the client is connected, or else the one that the sentinel on its preferred node names.
-    /// Without Sentinel, returns the preferred node itself.
+    /// Takes the client's idle connection to `port` of `node`, or opens one.
+    async fn take_connection(
+        &self,
+        invocation: &StoreInvocation,
+        node: HostId,
+        port: u16,
+    ) -> RedisResult<MultiplexedConnection> {
+        let idle = self
+            .connections
+            .borrow_mut()
+            .remove(&(invocation.client_index, node, port));
+        match idle {
+            Some(connection) => Ok(connection),
+            None => self.connect(invocation.client_host, node, port).await,
+        }
+    }
+
+    fn keep_connection(
+        &self,
+        invocation: &StoreInvocation,
+        node: HostId,
+        port: u16,
+        connection: MultiplexedConnection,
+    ) {
+        self.connections
+            .borrow_mut()
+            .insert((invocation.client_index, node, port), connection);
+    }
+
+    /// Returns the leader that the sentinel on the chosen node names. Without Sentinel, returns that node itself.
     async fn find_leader(&self, invocation: &StoreInvocation) -> RedisResult<HostId> {
         let Some(port) = self.sentinel_port else {
             return Ok(invocation.node);
         };
-        let is_own = |(client, _): &&(u32, HostId)| *client == invocation.client_index;
-        if let Some((_, leader)) = self.connections.borrow().keys().find(is_own) {
-            return Ok(*leader);
-        }
 
-        let mut sentinel = self.connect(invocation.client_host, invocation.node, port).await?;
+        let mut sentinel = self.take_connection(invocation, invocation.node, port).await?;
         let found: Option<(String, u16)> = cmd("SENTINEL")
             .arg("GET-MASTER-ADDR-BY-NAME")
             .arg(MASTER_NAME)
             .query_async(&mut sentinel)
             .await?;
+        self.keep_connection(invocation, invocation.node, port, sentinel);
 
         let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
         let address = address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?;
@@ -195,15 +220,10 @@ impl RedisClient {
         Destination { node, is_asked }: Destination,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
         let unsent = |error| invocation.fail(StoreError::Refused, error);
-        let slot = (invocation.client_index, node);
-        let idle = self.connections.borrow_mut().remove(&slot);
-        let mut connection = match idle {
-            Some(connection) => connection,
-            None => self
-                .connect(invocation.client_host, node, self.port)
-                .await
-                .map_err(unsent)?,
-        };
+        let mut connection = self
+            .take_connection(invocation, node, self.port)
+            .await
+            .map_err(unsent)?;
 
         // After an `ASK` redirection, Redis Cluster accepts the command only if `ASKING` precedes it.
         if is_asked {
@@ -217,7 +237,7 @@ impl RedisClient {
             Err(error) => error.redirect_node().is_some(),
         };
         if is_reusable {
-            self.connections.borrow_mut().insert(slot, connection);
+            self.keep_connection(invocation, node, self.port, connection);
         }
         Ok(result)
     }
