@@ -1,4 +1,7 @@
 //! Runs schism's default test against the correct store and against each bug.
+//!
+//! Four bugs need a narrow race, which only 7 to 21 % of the seeds have. The default of 20 seeds would miss the rarest of
+//! them about one time in four, so their tests have 100. A test ends at its first failure.
 
 #[path = "../../failing/mod.rs"]
 mod failing;
@@ -45,7 +48,7 @@ fn acknowledges_before_sync() -> Store {
     Store::with_bug(Bug::AcknowledgesBeforeSync)
 }
 
-#[schism::test]
+#[schism::test(seeds = 100)]
 #[ignore = "fails by design"]
 fn forgets_vote() -> Store {
     Store::with_bug(Bug::ForgetsVote)
@@ -63,19 +66,19 @@ fn reads_locally() -> Store {
     Store::with_bug(Bug::ReadsLocally)
 }
 
-#[schism::test]
+#[schism::test(seeds = 100)]
 #[ignore = "fails by design"]
 fn compares_log_length_only() -> Store {
     Store::with_bug(Bug::ComparesLogLengthOnly)
 }
 
-#[schism::test]
+#[schism::test(seeds = 100)]
 #[ignore = "fails by design"]
 fn counts_stale_votes() -> Store {
     Store::with_bug(Bug::CountsStaleVotes)
 }
 
-#[schism::test]
+#[schism::test(seeds = 100)]
 #[ignore = "fails by design"]
 fn deduplicates_on_arrival_only() -> Store {
     Store::with_bug(Bug::DeduplicatesOnArrivalOnly)
