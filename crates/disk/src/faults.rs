@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 /// The faults that are currently active on a disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// The duration of each sync.
-    pub sync_latency: Duration,
     /// Whether reads, writes and syncs fail.
     pub fails: bool,
     /// Whether changes that need more space fail.

@@ -14,7 +14,6 @@ use schism_disk::sparse_content::PAGE_SIZE;
 use schism_disk::time::DiskTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
 
 /// The inode number of the root directory.
 pub const ROOT_INODE: InodeId = 1;
@@ -265,11 +264,6 @@ impl SimFileSystem {
     fn is_out_of_space(&self) -> bool {
         // The first condition is implied by the second, but is much faster.
         self.pages >= self.max_pages && self.used_pages() >= self.max_pages
-    }
-
-    /// Returns the current duration of a sync.
-    pub fn sync_latency(&self) -> Duration {
-        self.faults.sync_latency
     }
 
     /// Replaces the active faults.

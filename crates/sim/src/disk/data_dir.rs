@@ -22,7 +22,6 @@ mod absent {
     use schism_trace::time::TrueTime;
     use std::path::PathBuf;
     use std::sync::Arc;
-    use std::time::Duration;
 
     /// A stub for builds without data directories.
     pub(crate) struct DataDir;
@@ -36,8 +35,8 @@ mod absent {
 
         pub(crate) fn begin_step(&self, _now: TrueTime) {}
 
-        pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
-            (Duration::ZERO, None)
+        pub(crate) fn end_step(&self) -> (u64, Option<u32>) {
+            (0, None)
         }
 
         pub(crate) fn is_dirty(&self) -> bool {

@@ -144,14 +144,14 @@ impl Disk {
         lock(&self.state).power_losses
     }
 
-    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
-    pub(crate) fn end_step(&self) -> Duration {
-        let (latency, power_loss_fault) = self.data_dir.end_step();
+    /// Records the data directory's activity in the last step, and returns the number of its syncs.
+    pub(crate) fn end_step(&self) -> u64 {
+        let (syncs, power_loss_fault) = self.data_dir.end_step();
         if let Some(fault) = power_loss_fault {
             self.power_off(self.faults().torn);
             self.processes.push_power_loss(fault);
         }
-        latency
+        syncs
     }
 
     /// Makes the device and the data directory durable, regardless of faults.

@@ -98,8 +98,8 @@ impl Host {
         self.inner.disk.data_dir.begin_step(now);
     }
 
-    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
-    pub fn end_step(&self) -> Duration {
+    /// Records the data directory's activity in the last step, and returns the number of its syncs.
+    pub fn end_step(&self) -> u64 {
         self.inner.disk.end_step()
     }
 

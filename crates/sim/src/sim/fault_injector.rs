@@ -101,12 +101,12 @@ impl FaultInjector {
         self.restart_due(processes, now);
     }
 
-    /// Stalls each process for the time that its data directory took in the last step.
+    /// Stalls each process whose data directory is slow for the syncs of its last step.
     fn stall_for_disks(&self, processes: &mut impl ProcessControl) {
         for host in &self.hosts {
-            let duration = host.end_step();
-            if !duration.is_zero() {
-                processes.stall(host.id(), duration);
+            let syncs = host.end_step();
+            if syncs > 0 && !host.disk_delay().is_zero() {
+                processes.stall(host.id(), syncs);
             }
         }
     }

@@ -20,7 +20,6 @@ use schism_trace::rng;
 use schism_trace::time::TrueTime;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,8 +40,18 @@ struct IsolatedHost<'a> {
     runtime: Option<OwnedRuntime>,
     /// The time at which the process was paused, if it is paused.
     paused_since: Option<TrueTime>,
-    /// The start and end of the stall that a slow disk is currently causing, if any.
-    stalled: Option<Range<TrueTime>>,
+    /// The stall that a slow disk is currently causing, if any.
+    stalled: Option<DiskStall>,
+}
+
+/// The wait of a process for the syncs of one step. They have already returned, because a system call cannot wait for
+/// simulated time.
+struct DiskStall {
+    start: TrueTime,
+    /// The end of the sync that is in progress.
+    sync_end: TrueTime,
+    /// The number of syncs that follow it.
+    later_syncs: u64,
 }
 
 impl<'a> IsolatedHost<'a> {
@@ -71,7 +80,16 @@ impl<'a> IsolatedHost<'a> {
 
     /// Ends a stall that is over at `now`, and lets the host's clock catch up.
     fn end_stall_if_due(&mut self, now: TrueTime) {
-        let Some(stall) = self.stalled.take_if(|stall| stall.end <= now) else {
+        // Each sync is as slow as the disk is when it begins. Otherwise, a backlog would stall the process long after the fault.
+        while let Some(stall) = &mut self.stalled
+            && stall.sync_end <= now
+            && stall.later_syncs > 0
+        {
+            stall.sync_end += self.host.disk_delay();
+            stall.later_syncs -= 1;
+        }
+
+        let Some(stall) = self.stalled.take_if(|stall| stall.sync_end <= now) else {
             return;
         };
 
@@ -172,10 +190,14 @@ impl ProcessControl for PerHostExecutor<'_> {
         }
     }
 
-    fn stall(&mut self, id: HostId, duration: Duration) {
+    fn stall(&mut self, id: HostId, syncs: u64) {
         let now = self.now;
         if let Some(isolated) = self.hosts.get_mut(&id) {
-            isolated.stalled = Some(now..now + duration);
+            isolated.stalled = Some(DiskStall {
+                start: now,
+                sync_end: now + isolated.host.disk_delay(),
+                later_syncs: syncs - 1,
+            });
         }
     }
 }

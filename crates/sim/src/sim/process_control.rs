@@ -3,7 +3,6 @@
 use super::workload::SimWorkload;
 use crate::host::{Host, SimStateAccess};
 use schism_trace::{EventKind, HostId};
-use std::time::Duration;
 use tokio::task::LocalSet;
 
 /// The operations that faults perform on the processes of hosts.
@@ -22,8 +21,8 @@ pub(super) trait ProcessControl {
     /// Resumes a paused process, whose clock has kept running during the pause.
     fn resume(&mut self, _id: HostId) {}
 
-    /// Stalls a process for the time that it spent in slow system calls.
-    fn stall(&mut self, _id: HostId, _duration: Duration) {}
+    /// Stalls a process until a slow disk has finished `syncs`, one after another.
+    fn stall(&mut self, _id: HostId, _syncs: u64) {}
 }
 
 /// Starts a host's process in the current runtime and `LocalSet`.

@@ -40,3 +40,28 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
     );
     Ok(())
 }
+
+/// The first append to a log syncs both the file and its directory.
+#[schism::test(nodes = 1, service = Logs { syncs: true, recovers: true })]
+async fn only_syncs_that_begin_during_the_fault_are_slow(cluster: Cluster<Logs>) -> Result<(), ClientError> {
+    const EXTRA_MS: u64 = 100;
+    const OTHER_KEY: u64 = 3;
+    let count_slow_syncs = async || {
+        let before = cluster.now();
+        cluster.call("n1", (KEY, LogOp::Read { from: 0 })).await?;
+        let waited = cluster.now() - before;
+        Ok::<_, ClientError>((waited.as_millis() as f64 / EXTRA_MS as f64).round())
+    };
+
+    let slow_disk = cluster.inject(SlowDisk {
+        target: "n1".into(),
+        extra_ms: EXTRA_MS,
+    });
+    cluster.call("n1", (KEY, LogOp::Append(1))).await?;
+    assert_eq!(count_slow_syncs().await?, 2.0);
+
+    cluster.call("n1", (OTHER_KEY, LogOp::Append(2))).await?;
+    cluster.end_fault(slow_disk);
+    assert_eq!(count_slow_syncs().await?, 1.0);
+    Ok(())
+}

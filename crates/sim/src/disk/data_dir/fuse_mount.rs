@@ -29,7 +29,6 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 /// The capacity of a node's file system.
 const CAPACITY_BYTES: u64 = 4 << 30;
@@ -95,7 +94,6 @@ impl DataDir {
         self.context.with_active_faults(|active| {
             let state = active.disk_state(self.host);
             DiskFaults {
-                sync_latency: state.extra,
                 fails: state.fails,
                 full: state.full,
                 loses_syncs: state.loses_syncs,
@@ -204,17 +202,17 @@ impl DataDir {
         }
     }
 
-    /// Records the disk activity of the last step and returns the latency of the step's system calls. If power was lost
-    /// during one of those calls, also returns the ID of the fault that caused it.
-    pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
+    /// Records the disk activity of the last step and returns the number of its syncs. If power was lost
+    /// during a system call, also returns the ID of the fault that caused it.
+    pub(crate) fn end_step(&self) -> (u64, Option<u32>) {
         let mut mount = lock(&self.mount);
         let Some(mount) = &mut *mount else {
-            return (Duration::ZERO, None);
+            return (0, None);
         };
 
         self.abort_if_used_by_other_thread(mount);
         if mount.is_detached {
-            return (Duration::ZERO, None);
+            return (0, None);
         }
 
         let counts = mount.disk.file_system().counts();
@@ -238,13 +236,12 @@ impl DataDir {
         }
 
         let files = mount.disk.file_system();
-        let latency = files.sync_latency() * syncs as u32;
         let power_loss = if files.is_powered_off() {
             self.faults().power_loss_at
         } else {
             None
         };
-        (latency, power_loss.map(|point| point.fault_id))
+        (syncs, power_loss.map(|point| point.fault_id))
     }
 
     fn abort_if_used_by_other_thread(&self, mount: &Mount) {
