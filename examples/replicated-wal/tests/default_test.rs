@@ -1,6 +1,6 @@
 //! Runs schism's default test against the correct store and against each bug.
 //!
-//! Four bugs need a narrow race, which only 7 to 21 % of the seeds have. The default of 20 seeds would miss the rarest of
+//! Four bugs need a narrow race, which only 6 to 18 % of the seeds have. The default of 20 seeds would miss the rarest of
 //! them about one time in four, so their tests have 100. A test ends at its first failure.
 
 #[path = "../../failing/mod.rs"]
