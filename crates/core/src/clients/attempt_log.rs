@@ -1,6 +1,7 @@
 //! The log of the clients' attempts. The history has only the final result of each operation.
 
 use crate::host::SimStateAccess;
+use crate::kv::Response;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt};
 use crate::trace::HostId;
@@ -26,6 +27,19 @@ pub struct AttemptRecord {
 }
 
 impl AttemptRecord {
+    /// Returns the node that acknowledged this attempt, and its response. That need not be [`AttemptRecord::node`].
+    pub(crate) fn acknowledgement(&self) -> Option<(HostId, Response)> {
+        let (reply, _) = self.reply?;
+        match reply {
+            ClientReply::Ok {
+                acknowledged_by,
+                outcome,
+                ..
+            } => Some((acknowledged_by, outcome)),
+            _ => None,
+        }
+    }
+
     /// Describes the reply in a few words, or returns `None` if the run ended first.
     pub fn describe_reply(&self) -> Option<String> {
         self.reply.map(|(reply, end)| match reply {

@@ -152,7 +152,7 @@ impl Baseline {
     /// Returns whether an attempt since the baseline shows that `node` serves requests.
     fn has_later_success(&self, node: HostId, attempts: &AttemptLog) -> bool {
         attempts.any_since(self.until, |attempt| {
-            let Some((ClientReply::Ok { acknowledged_by, .. }, _)) = attempt.reply else {
+            let Some((acknowledged_by, _)) = attempt.acknowledgement() else {
                 return false;
             };
 

@@ -11,7 +11,6 @@ use crate::history::Operation;
 use crate::kv::Response;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
 use crate::scenario::AckScope;
-use crate::systems::client_protocol::ClientReply;
 use crate::trace::HostId;
 use crate::trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,7 +57,7 @@ impl WriteAttempt<'_> {
     fn response_of(&self, leader: LeaderTenure, pair: &LeaderPair) -> WriteResponse {
         let attempt = self.attempt;
         let was_sent = attempt.node == leader.node && attempt.is_linked && attempt.start >= leader.from;
-        match self.acknowledgement() {
+        match attempt.acknowledgement() {
             None if was_sent => WriteResponse::Withheld,
             // An earlier write may have been complete before there were two leaders.
             Some((node, outcome)) if node == leader.node && attempt.start >= pair.from => match outcome {
@@ -67,21 +66,6 @@ impl WriteAttempt<'_> {
             },
             // If another node has responded, the client may have sent the write there instead.
             _ => WriteResponse::NotReached,
-        }
-    }
-
-    /// Returns the node that acknowledged this attempt, and its response.
-    fn acknowledgement(&self) -> Option<(HostId, Response)> {
-        match self.attempt.reply? {
-            (
-                ClientReply::Ok {
-                    outcome,
-                    acknowledged_by,
-                    ..
-                },
-                _,
-            ) => Some((acknowledged_by, outcome)),
-            _ => None,
         }
     }
 }
@@ -188,7 +172,11 @@ impl CheckInput<'_> {
 
     fn describe_remedy(&self, node: HostId, pair: &LeaderPair) -> String {
         let was_diverted = |sent: &WriteAttempt| {
-            sent.attempt.node == node && sent.acknowledgement().is_some_and(|(responder, _)| responder != node)
+            sent.attempt.node == node
+                && sent
+                    .attempt
+                    .acknowledgement()
+                    .is_some_and(|(responder, _)| responder != node)
         };
 
         if self.during(pair, &self.write_attempts()).any(was_diverted) {

@@ -50,16 +50,45 @@ pub(crate) struct RedisClient {
     port: u16,
     sentinel_port: Option<u16>,
     nodes: usize,
-    /// The idle connections, by client, node and port.
-    connections: RefCell<BTreeMap<(u32, HostId, u16), MultiplexedConnection>>,
+    /// The idle connections of the clients and of the monitor.
+    connections: RefCell<BTreeMap<Route, MultiplexedConnection>>,
     /// Whether the servers are in cluster mode, once one has said so.
     is_cluster: Cell<Option<bool>>,
     /// The shard of each node of a cluster, as the number of the first primary of that shard.
     shards: RefCell<BTreeMap<HostId, u16>>,
-    /// The monitor's connections, by node and port.
-    status_connections: RefCell<BTreeMap<(HostId, u16), MultiplexedConnection>>,
     optional_queries: OptionalQueries,
     optional_writes: Rc<OptionalWrites>,
+}
+
+/// The user and the ends of a connection.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    /// The index of the client, or `None` for the monitor.
+    client: Option<u32>,
+    from: HostId,
+    to: HostId,
+    port: u16,
+}
+
+impl Route {
+    fn for_client(invocation: &StoreInvocation, to: HostId, port: u16) -> Route {
+        Route {
+            client: Some(invocation.client_index),
+            from: invocation.client_host,
+            to,
+            port,
+        }
+    }
+
+    /// The monitor queries a node from that node itself.
+    fn for_monitor(node: HostId, port: u16) -> Route {
+        Route {
+            client: None,
+            from: node,
+            to: node,
+            port,
+        }
+    }
 }
 
 /// The node to which a command is sent.
@@ -123,14 +152,13 @@ impl RedisClient {
             connections: RefCell::default(),
             is_cluster: Cell::new(None),
             shards: RefCell::default(),
-            status_connections: RefCell::default(),
             optional_queries: OptionalQueries::default(),
             optional_writes: Rc::default(),
         }
     }
 
-    async fn connect(&self, from: HostId, to: HostId, port: u16) -> RedisResult<MultiplexedConnection> {
-        let stream = self.hosts.connect(from, to, port).await?;
+    async fn connect(&self, route: Route) -> RedisResult<MultiplexedConnection> {
+        let stream = self.hosts.connect(route.from, route.to, route.port).await?;
         let connection_info = RedisConnectionInfo::default().set_skip_set_lib_name();
         // The caller enforces the deadline. By default, the library would give up on a response after 500 ms.
         let config = AsyncConnectionConfig::new()
@@ -142,33 +170,21 @@ impl RedisClient {
         Ok(connection)
     }
 
-    /// Takes the client's idle connection to `port` of `node`, or opens one.
-    async fn take_connection(
-        &self,
-        invocation: &StoreInvocation,
-        node: HostId,
-        port: u16,
-    ) -> RedisResult<MultiplexedConnection> {
-        let idle = self
-            .connections
-            .borrow_mut()
-            .remove(&(invocation.client_index, node, port));
+    /// Takes the idle connection of `route`, or opens one.
+    async fn take_connection(&self, route: Route) -> RedisResult<MultiplexedConnection> {
+        let idle = self.connections.borrow_mut().remove(&route);
         match idle {
             Some(connection) => Ok(connection),
-            None => self.connect(invocation.client_host, node, port).await,
+            None => self.connect(route).await,
         }
     }
 
-    fn keep_connection(
-        &self,
-        invocation: &StoreInvocation,
-        node: HostId,
-        port: u16,
-        connection: MultiplexedConnection,
-    ) {
-        self.connections
-            .borrow_mut()
-            .insert((invocation.client_index, node, port), connection);
+    /// Sends a command that has no effect. The connection is kept unless the command fails.
+    async fn query<T: FromRedisValue>(&self, route: Route, command: &Cmd) -> RedisResult<T> {
+        let mut connection = self.take_connection(route).await?;
+        let response = command.query_async(&mut connection).await?;
+        self.connections.borrow_mut().insert(route, connection);
+        Ok(response)
     }
 
     /// Returns the leader that the sentinel on the chosen node names. Without Sentinel, returns that node itself.
@@ -177,13 +193,13 @@ impl RedisClient {
             return Ok(invocation.node);
         };
 
-        let mut sentinel = self.take_connection(invocation, invocation.node, port).await?;
-        let found: Option<(String, u16)> = cmd("SENTINEL")
-            .arg("GET-MASTER-ADDR-BY-NAME")
-            .arg(MASTER_NAME)
-            .query_async(&mut sentinel)
+        let sentinel = Route::for_client(invocation, invocation.node, port);
+        let found: Option<(String, u16)> = self
+            .query(
+                sentinel,
+                cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(MASTER_NAME),
+            )
             .await?;
-        self.keep_connection(invocation, invocation.node, port, sentinel);
 
         let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
         let address = address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?;
@@ -220,10 +236,8 @@ impl RedisClient {
         Destination { node, is_asked }: Destination,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
         let unsent = |error| invocation.fail(StoreError::Refused, error);
-        let mut connection = self
-            .take_connection(invocation, node, self.port)
-            .await
-            .map_err(unsent)?;
+        let route = Route::for_client(invocation, node, self.port);
+        let mut connection = self.take_connection(route).await.map_err(unsent)?;
 
         // After an `ASK` redirection, Redis Cluster accepts the command only if `ASKING` precedes it.
         if is_asked {
@@ -237,21 +251,9 @@ impl RedisClient {
             Err(error) => error.redirect_node().is_some(),
         };
         if is_reusable {
-            self.keep_connection(invocation, node, self.port, connection);
+            self.connections.borrow_mut().insert(route, connection);
         }
         Ok(result)
-    }
-
-    /// Sends a command from a node to one of its own ports. The connection is kept unless the command fails.
-    async fn query_locally<T: FromRedisValue>(&self, node: HostId, port: u16, command: &Cmd) -> RedisResult<T> {
-        let idle = self.status_connections.borrow_mut().remove(&(node, port));
-        let mut connection = match idle {
-            Some(connection) => connection,
-            None => self.connect(node, node, port).await?,
-        };
-        let response = command.query_async(&mut connection).await?;
-        self.status_connections.borrow_mut().insert((node, port), connection);
-        Ok(response)
     }
 
     async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
@@ -275,7 +277,10 @@ impl RedisClient {
     /// Completes the `status` of a node, which is ready once its sentinel knows all other servers and sentinels.
     async fn add_sentinel_status(&self, node: HostId, port: u16, status: NodeStatus) -> RedisResult<NodeStatus> {
         let master_info: BTreeMap<String, String> = self
-            .query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME))
+            .query(
+                Route::for_monitor(node, port),
+                cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME),
+            )
             .await?;
         let number = |field: &str| {
             master_info

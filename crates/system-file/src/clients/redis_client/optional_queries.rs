@@ -1,6 +1,6 @@
 //! The commands that report the status of a node. A server that lacks one may reply anything, disconnect, or stay silent.
 
-use super::{RedisClient, TRIAL_KEY, build_command};
+use super::{RedisClient, Route, TRIAL_KEY, build_command};
 use redis::{Cmd, RedisResult, Value};
 use schism_core::kv::Op;
 use schism_core::trace::HostId;
@@ -60,32 +60,33 @@ impl RedisClient {
         query: Query,
         parse: fn(&Value) -> Option<T>,
     ) -> RedisResult<Option<T>> {
+        let route = Route::for_monitor(node, self.port);
         let states = &self.optional_queries.0;
         let state = states.borrow().get(&(node, query)).copied();
         let timeouts = match state {
             Some(QueryState::Answered) => {
-                let reply = self.query_locally(node, self.port, &query.command()).await?;
+                let reply = self.query(route, &query.command()).await?;
                 return Ok(parse(&reply));
             }
             Some(QueryState::TimedOut(count)) => count,
             None => 0,
         };
 
-        self.check_listening(node).await?;
+        self.check_listening(route).await?;
         if timeouts >= MAX_TIMEOUTS {
             return Ok(None);
         }
         // A server that is still starting ignores every command, so wait until it reacts to one that it must have.
         if timeouts > 0 {
             let get = build_command(&Op::Get { key: TRIAL_KEY });
-            let _any_reaction = self.query_locally::<Value>(node, self.port, &get).await;
+            let _any_reaction = self.query::<Value>(route, &get).await;
         }
 
         // At its timeout, the caller drops this future.
         states
             .borrow_mut()
             .insert((node, query), QueryState::TimedOut(timeouts + 1));
-        let reply = self.query_locally(node, self.port, &query.command()).await;
+        let reply = self.query(route, &query.command()).await;
 
         let parsed = reply.ok().as_ref().and_then(parse);
         match parsed {
@@ -95,12 +96,10 @@ impl RedisClient {
         Ok(parsed)
     }
 
-    /// Connects to the server on `node` for the next query. An older connection could have ended unnoticed.
-    async fn check_listening(&self, node: HostId) -> RedisResult<()> {
-        let connection = self.connect(node, node, self.port).await?;
-        self.status_connections
-            .borrow_mut()
-            .insert((node, self.port), connection);
+    /// Connects to the server for the next query. An older connection could have ended unnoticed.
+    async fn check_listening(&self, route: Route) -> RedisResult<()> {
+        let connection = self.connect(route).await?;
+        self.connections.borrow_mut().insert(route, connection);
         Ok(())
     }
 }
