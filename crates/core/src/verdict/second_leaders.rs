@@ -79,20 +79,36 @@ impl CheckInput<'_> {
         }
 
         let attempts = self.write_attempts();
-        let examine = |pair: LeaderPair| {
-            let response_of = |leader| {
-                let responses = self
-                    .during(&pair, &attempts)
-                    .map(|sent| sent.response_of(leader, &pair));
-                responses.max().unwrap_or(WriteResponse::NotReached)
-            };
-            ConcurrentLeaders {
-                pair,
-                older: response_of(pair.older),
-                newer: response_of(pair.newer),
-            }
+        pairs.into_iter().map(|pair| self.examine(pair, &attempts)).collect()
+    }
+
+    fn examine(&self, pair: LeaderPair, attempts: &[WriteAttempt]) -> ConcurrentLeaders {
+        let response_of = |leader| {
+            let responses = self.during(&pair, attempts).map(|sent| sent.response_of(leader, &pair));
+            responses.max().unwrap_or(WriteResponse::NotReached)
         };
-        pairs.into_iter().map(examine).collect()
+        ConcurrentLeaders {
+            pair,
+            older: response_of(pair.older),
+            newer: response_of(pair.newer),
+        }
+    }
+
+    /// Returns the end of the part of `pair` in which the workload or a fault is active. Later, the clients only probe.
+    fn end_of_activity(&self, pair: &LeaderPair) -> ScenarioTime {
+        let spec = &self.plan.spec;
+        if spec.schedule.all_faults_end() {
+            pair.until.min(spec.quiet_period_start())
+        } else {
+            pair.until
+        }
+    }
+
+    /// Examines only that part of `pair`, if the two leaders outlast it.
+    fn examine_before_probes(&self, pair: LeaderPair) -> Option<ConcurrentLeaders> {
+        let until = self.end_of_activity(&pair);
+        let is_proper_part = pair.from < until && until < pair.until;
+        is_proper_part.then(|| self.examine(LeaderPair { until, ..pair }, &self.write_attempts()))
     }
 
     fn write_attempts(&self) -> Vec<WriteAttempt<'_>> {
@@ -137,7 +153,12 @@ impl CheckInput<'_> {
 
         let limit = MAX_IDLE_INTERVALS * self.plan.load.balancing_interval(&self.properties);
         let serving_nodes = self.plan.spec.topology.serving_nodes();
-        for &ConcurrentLeaders { pair, older, newer } in all_leaders {
+
+        // A final probe does not show what a leader would have done during the faults.
+        let before_probes = all_leaders
+            .iter()
+            .filter_map(|leaders| self.examine_before_probes(leaders.pair));
+        for ConcurrentLeaders { pair, older, newer } in all_leaders.iter().copied().chain(before_probes) {
             let views = [
                 (pair.older.node, older, pair.newer.node, newer),
                 (pair.newer.node, newer, pair.older.node, older),
@@ -204,14 +225,8 @@ impl CheckInput<'_> {
                 .any(|read| read.client == client && (read.start..read.end).contains(&time))
         };
 
-        // Once the workload and the faults are over, the clients only probe, and the final checks find a second leader.
+        let end = self.end_of_activity(pair);
         let spec = &self.plan.spec;
-        let end = if spec.schedule.all_faults_end() {
-            pair.until.min(spec.quiet_period_start())
-        } else {
-            pair.until
-        };
-
         let spans = fault_spans(&self.output.trace);
         let mut active = spec.initial_fault_state().expect("the schedule has been executed");
         let timeline = spec.timeline();

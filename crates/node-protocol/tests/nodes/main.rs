@@ -104,6 +104,23 @@ fn python_raft_passes_where_dual_primary_fails() {
     assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
 }
 
+/// The client stays with n1. Only a final probe reaches the other primary, after the partition has healed.
+#[test]
+fn final_probe_does_not_test_a_second_leader() {
+    let text = "version = 1
+        name = 'one-client'
+        title = 'One sticky client'
+        sites = [{ name = 'here', nodes = 3, clients = 1 }]
+        timing = { duration_ms = 12000 }
+        workload = { operations = 80, cas = 0, clients.sticky = true }
+        faults = [{ fault = 'partition', groups = [['n1'], ['n2', 'n3']], at_ms = 3000, for_ms = 7000 }]";
+    let command = format!("python3 '{}'", example_path("python/dual_primary.py"));
+    let run = run_program(text, &command, NodeService::LinKv, 0).expect("the run failed");
+
+    assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
+    assert_eq!(run.outcome.unmet_requirements, [UnmetRequirement::LeaderReached]);
+}
+
 #[test]
 fn javascript_register_passes() {
     let command = format!("node '{}'", example_path("javascript/register.mjs"));
