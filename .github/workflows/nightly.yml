@@ -27,6 +27,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: PROPTEST_CASES=10000 PROPTEST_RNG_SEED=${{ github.run_id }} cargo test --locked --test split_brain
-      - run: SCHISM_SEEDS=20 cargo test --locked -p schism-core --test core simulator_agreement
+      - run: SCHISM_SEEDS=20 cargo test --locked -p schism-system-tests --test runs simulator_agreement
       - run: cargo run --locked -- sweep chaos --system raft --seeds ${{ github.run_id }}000+500
       - run: cargo run --locked -- sweep swarm --system raft --seeds ${{ github.run_id }}000+500

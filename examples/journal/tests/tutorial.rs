@@ -8,7 +8,7 @@ use std::process::Command;
 const QUOTED_FILES: [&str; 3] = [
     "journal/tests/chaos.rs",
     "quorum-kv/tests/chaos.rs",
-    "../crates/node-protocol/tests/nodes/test_attribute.rs",
+    "../crates/system-tests/tests/nodes/test_attribute.rs",
 ];
 
 /// Replaces the digest at the end of a recording's name, which changes whenever any event does.

@@ -146,7 +146,7 @@ fn node_program() {
 
 #[test]
 fn maelstrom_program() {
-    let program = format!("{DIR}/../../../node-protocol/tests/nodes/gossip.py");
+    let program = format!("{DIR}/../../../system-tests/tests/nodes/gossip.py");
     assert_replays(
         3,
         scenarios(),

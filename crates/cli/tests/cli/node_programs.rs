@@ -7,8 +7,8 @@ use super::test_dir::{CommandOutput, TestDir, assert_contains, collapse_whitespa
 use crate::exit;
 use schism_core::scenario::Recording;
 
-const THREE_NODES: &str = include_str!("../../../node-protocol/tests/nodes/three-nodes.toml");
-const PARTITION: &str = include_str!("../../../node-protocol/tests/nodes/partition.toml");
+const THREE_NODES: &str = include_str!("../../../system-tests/tests/nodes/three-nodes.toml");
+const PARTITION: &str = include_str!("../../../system-tests/tests/nodes/partition.toml");
 
 fn example_path(file: &str) -> String {
     format!("{}/../../examples/nodes/{file}", env!("CARGO_MANIFEST_DIR"))
@@ -70,7 +70,7 @@ fn replay_and_resume_notice_a_changed_program() {
     let dir = TestDir::new();
     dir.write(
         "one.toml",
-        include_str!("../../../node-protocol/tests/nodes/one-node.toml"),
+        include_str!("../../../system-tests/tests/nodes/one-node.toml"),
     );
     std::fs::copy(example_path("python/node.py"), dir.path("node.py")).unwrap();
 
@@ -128,7 +128,7 @@ mod maelstrom {
 
     #[test]
     fn correct_program_passes_and_broken_one_shrinks_and_replays() {
-        let gossip = include_str!("../../../node-protocol/tests/nodes/gossip.py");
+        let gossip = include_str!("../../../system-tests/tests/nodes/gossip.py");
         let dir = project(gossip, &format!("{THREE_NODES}{PARTITION}"));
         run_with_system(
             &dir,

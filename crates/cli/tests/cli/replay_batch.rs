@@ -115,7 +115,7 @@ fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
 #[cfg(target_pointer_width = "64")]
 #[test]
 fn committed_recordings_of_other_designs_replay_identically() {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../engines/tests/regressions");
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../system-tests/tests/designs/regressions");
     let output = TestDir::new().run(&format!("replay {dir} --format json"));
     let others: Vec<_> = results(&output)
         .into_iter()
@@ -124,7 +124,7 @@ fn committed_recordings_of_other_designs_replay_identically() {
     assert_eq!(
         others,
         [],
-        "to update them, run: cargo run -- replay crates/engines/tests/regressions --update"
+        "to update them, run: cargo run -- replay crates/system-tests/tests/designs/regressions --update"
     );
     assert_eq!(output.code, exit::OK, "{}", output.err);
 }

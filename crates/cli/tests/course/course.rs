@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// One node for one second, which is enough to exercise a program's first events.
-pub(crate) const ONE_SECOND: &str = include_str!("../../../node-protocol/tests/nodes/one-second.toml");
+pub(crate) const ONE_SECOND: &str = include_str!("../../../system-tests/tests/nodes/one-second.toml");
 
 pub(crate) const ONE_STEP: &str = r#"
 version = 1

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 
 /// A byte-addressable storage device.
 ///
-/// A database with its own storage trait needs only a thin adapter. See `crates/engines/tests/engines/database_crash_recovery.rs` for a
-/// redb example.
+/// A database with its own storage trait needs only a thin adapter. See
+/// `crates/system-tests/tests/designs/database_crash_recovery.rs` for a redb example.
 pub trait BlockDevice: Debug + Send + Sync + 'static {
     /// Returns the size of the device in bytes.
     ///

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-const ONE_NODE: &str = include_str!("../../../../node-protocol/tests/nodes/one-node.toml");
+const ONE_NODE: &str = include_str!("../../../../system-tests/tests/nodes/one-node.toml");
 
 /// Runs a key-value program in this process.
 fn run_program(scenario: &str, command: &str, seed: u64) -> CompletedRun {

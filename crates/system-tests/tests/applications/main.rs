@@ -1,4 +1,4 @@
-//! Tests the crate in both directions: a correct store passes, and each of its bugs is reported with its cause.
+//! Tests `schism-openraft` in both directions: a correct store passes, and each of its bugs is reported with its cause.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 

@@ -355,7 +355,7 @@ fn failed_assertion_reports_location_and_seed() {
         "{first:#?}"
     );
     assert!(
-        assertion.contains(" s: crates/schism/tests/library/harness/scripted_api.rs:"),
+        assertion.contains(" s: crates/system-tests/tests/library/harness/scripted_api.rs:"),
         "{first:#?}"
     );
     assert!(assertion.contains("left == right"), "{first:#?}");
@@ -398,14 +398,14 @@ fn endless_wait_times_out() {
     let all = unwrapped(&lines.join(" "));
     assert!(all.contains("the test is stuck: no cluster call"), "{all}");
     assert!(
-        all.contains("since crates/schism/tests/library/harness/scripted_api.rs:"),
+        all.contains("since crates/system-tests/tests/library/harness/scripted_api.rs:"),
         "{all}"
     );
 }
 
 #[test]
 fn unknown_target_name_fails_test() {
-    let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
+    let lines = unwrapped(&failure_output("scripted_api::partitioning_unknown_node", &[]).join(" "));
     let lines = unwrapped(&lines);
     assert!(lines.contains("unknown node or site `n4`;"), "{lines}");
     assert!(lines.contains("allowed: n1, n2, n3, lan"), "{lines}");

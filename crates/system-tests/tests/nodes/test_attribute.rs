@@ -69,7 +69,7 @@ fn failing_program_is_shrunk_and_replayed() {
 
     let command = value_after("minimized:");
     assert!(
-        command.contains("cargo test -p schism-node-protocol --test nodes"),
+        command.contains("cargo test -p schism-system-tests --test nodes"),
         "{command}"
     );
 

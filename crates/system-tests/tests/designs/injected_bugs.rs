@@ -134,7 +134,7 @@ fn rarely_triggered_bugs_are_client_visible() {
         (Bug::OwnGrantGivenAway, 0),
         (Bug::RefusedAfterAppend, 1),
     ] {
-        let recording = format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR"));
+        let recording = format!("{}/tests/designs/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR"));
         assert_client_visible(bug, &recording, seed);
     }
     assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);

@@ -32,7 +32,7 @@ fn signals_threads_and_processes_behave_as_on_linux() {
 const PROBES: [&str; 3] = [
     "python3",
     "-BIS",
-    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/probes.py"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/conformance/probes.py"),
 ];
 
 /// Simulates a probe, and returns a row for the table of differences unless the result is the one recorded on Linux.
@@ -50,14 +50,14 @@ fn difference(probe: &Value, recorded: &BTreeMap<&str, &str>) -> Option<String> 
     (*linux != result).then(|| format!("| `{name}` | `{linux}` | `{result}` |\n"))
 }
 
-/// Runs the probes in `tests/conformance/`, and generates the page of differences from their results on Linux.
+/// Runs the probes in `tests/process/conformance/`, and generates the page of differences from their results on Linux.
 #[test]
 fn probes_differ_from_linux_only_as_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let listing = stdout(Command::new(PROBES[0]).args(&PROBES[1..]));
     let probes: Vec<Value> = serde_json::from_str(&listing).unwrap();
 
-    let recorded = std::fs::read_to_string(root.join("tests/conformance/linux.tsv")).unwrap();
+    let recorded = std::fs::read_to_string(root.join("tests/process/conformance/linux.tsv")).unwrap();
     let recorded: BTreeMap<&str, &str> = recorded.lines().filter_map(|line| line.split_once('\t')).collect();
     let differences: Vec<String> = probes
         .par_iter()

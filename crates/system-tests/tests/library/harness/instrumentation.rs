@@ -182,13 +182,13 @@ fn failed_invariant_and_final_state_are_violations() {
 
     // The second node takes the token at 98 ms, while the first still holds it.
     let shared = explanation_of(Bug::SharesToken);
-    let start = "0.099 s: `check_invariants` panicked at crates/schism/tests";
+    let start = "0.099 s: `check_invariants` panicked at crates/system-tests/tests";
     assert!(shared.starts_with(start), "{shared}");
     assert!(shared.ends_with("two nodes hold the token"), "{shared}");
 
     // The second node never releases the token, which shows at the end of the run.
     let kept = explanation_of(Bug::KeepsToken);
-    let start = "2.000 s: `check_final_state` panicked at crates/schism/tests";
+    let start = "2.000 s: `check_final_state` panicked at crates/system-tests/tests";
     assert!(kept.starts_with(start), "{kept}");
     assert!(kept.ends_with("the token is still held"), "{kept}");
 }

@@ -298,7 +298,7 @@ fn relocated() {
     let location = TestLocation {
         module: module_path!(),
         function: "relocated",
-        package: "schism",
+        package: env!("CARGO_PKG_NAME"),
         manifest_dir,
         file: file!(),
         features: &[],
@@ -365,7 +365,9 @@ fn env_assignment(lines: &[String], label: &str) -> (String, String) {
     let line = text_after(lines, label);
 
     // The features that follow depend on the packages under test.
-    let (_, flags) = line.split_once("cargo test -p schism --test library ").expect(line);
+    let (_, flags) = line
+        .split_once("cargo test -p schism-system-tests --test library ")
+        .expect(line);
     assert!(flags.contains("-- --include-ignored --exact harness::"), "{line}");
 
     let assignment = line.split_whitespace().next().unwrap();
@@ -423,7 +425,7 @@ fn panic_is_reported_and_shrunk() {
         assert_any_line(&lines, |line| {
             line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")
         });
-        assert_any_line(&lines, |line| line.contains("sixty is too much"));
+        assert!(unwrapped(&lines.join(" ")).contains("sixty is too much"), "{lines:#?}");
     }
 }
 

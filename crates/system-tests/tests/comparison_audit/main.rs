@@ -9,7 +9,7 @@
 //! * [`rules`]: compares the two.
 //!
 //! ```text
-//! PROPTEST_CASES=3000 PROPTEST_RNG_SEED=1 cargo test -p schism-commands --test comparison_audit -- --nocapture
+//! PROPTEST_CASES=3000 PROPTEST_RNG_SEED=1 cargo test -p schism-system-tests --test comparison_audit -- --nocapture
 //! ```
 
 mod leaders;

@@ -1,8 +1,8 @@
 //! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
 //! the other.
 //!
-//! `SCHISM_SEEDS=20 cargo test -p schism-core --test core simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
-//! availability.
+//! `SCHISM_SEEDS=20 cargo test -p schism-system-tests --test runs simulator_agreement -- --nocapture`
+//! runs more seeds, and prints the differences in availability.
 
 use rayon::prelude::*;
 use schism_core::check::leader_tenures::tenures;

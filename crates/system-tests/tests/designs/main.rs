@@ -1,6 +1,4 @@
-//! The integration tests of this crate, built as one binary.
-//!
-//! Tests that run a system belong here. A unit test would make cargo compile that system a second time.
+//! The tests of the other replication designs, the other consensus libraries and the injected bugs.
 
 mod consensus_libraries;
 mod database_crash_recovery;

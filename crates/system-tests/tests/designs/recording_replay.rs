@@ -8,7 +8,7 @@ use schism_engines::systems::OMNIPAXOS;
 fn recordings_replay_with_recorded_verdict() {
     schism_engines::systems::register_systems();
     for name in ["chaos-raft-amnesia-14-shrunk", "refused-after-append"] {
-        let recording = load_recording(format!("{}/tests/recordings/{name}.toml", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let recording = load_recording(format!("tests/designs/recordings/{name}.toml")).unwrap();
         let system = recording.system.parse().unwrap();
         let outcome = execute(&recording.spec, system, &RunOptions::default())
             .unwrap()
@@ -22,7 +22,7 @@ fn recordings_replay_with_recorded_verdict() {
 /// The recorded violation needs omnipaxos 0.2.3.
 #[test]
 fn decided_index_does_not_move_backwards() {
-    let recording = load_recording("tests/recordings/decided-index-goes-back.toml").unwrap();
+    let recording = load_recording("tests/designs/recordings/decided-index-goes-back.toml").unwrap();
     let outcome = execute(&recording.spec, OMNIPAXOS, &RunOptions::default())
         .unwrap()
         .outcome;
