@@ -182,9 +182,10 @@ impl SeedRunner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_fixtures::passing_outcome;
+    use schism_core::run::{SystemDescriptor, SystemKind};
     use schism_core::scenario::DeclaredSystem;
     use schism_core::trace::digest::Digest;
-    use schism_kv::RAFT;
 
     #[test]
     fn sample_is_evenly_spread_and_includes_last_seed() {
@@ -201,12 +202,30 @@ mod tests {
         assert!(chosen("4", Some(0)).is_empty());
     }
 
-    /// Returns a worker's reply for a run of `scenario` as JSON, in two parts: the text before and after the digest.
     #[cfg(unix)]
-    fn reply_around_digest(scenario: &schism_core::scenario::Scenario) -> (String, String) {
+    const FAKE_SYSTEM: System = System::new(&SystemDescriptor {
+        name: "fake",
+        title: "A system whose workers are shell scripts",
+        kind: SystemKind::Store,
+        factory: &|_, _| unreachable!("a fake worker starts no system"),
+        expectations_from: None,
+        program: None,
+    });
+
+    /// Returns a worker's reply for a passing run as JSON, in two parts: the text before and after the digest.
+    #[cfg(unix)]
+    fn reply_around_digest() -> (String, String) {
         let placeholder = Digest(0);
-        let run = schism_core::run::run(scenario, RAFT, 0, &RunOptions::default()).unwrap();
-        let mut summary = RunSummary::new(run, Capture::default());
+        let mut summary = RunSummary {
+            outcome: passing_outcome(0),
+            inputs: Default::default(),
+            recording: None,
+            probes: Vec::new(),
+            trace: None,
+            measurement: None,
+            situations: None,
+            report: None,
+        };
         summary.outcome.digest = placeholder;
 
         let reply = WorkerResponse {
@@ -223,7 +242,7 @@ mod tests {
     #[cfg(unix)]
     fn fake_runner(digest_expression: &str) -> SeedRunner {
         let scenario = schism_core::scenario::load("split-brain").unwrap();
-        let (before, after) = reply_around_digest(&scenario);
+        let (before, after) = reply_around_digest();
 
         // For each request, the script updates `n` and prints the reply with `n` as its 32-digit digest.
         let script = format!(
@@ -245,7 +264,7 @@ mod tests {
         };
         let workers = Workers {
             pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
-            system: RAFT,
+            system: FAKE_SYSTEM,
             limits,
         };
         let generator = Generator::without_measurement(scenario.into(), DeclaredSystem::default()).unwrap();

@@ -1,29 +1,83 @@
-//! Runs shared by the unit tests. Each is computed only once.
+//! Outcomes for the unit tests, which run no simulation.
 
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, SystemComparison, compare};
-use schism_kv::{DUAL_PRIMARY, RAFT};
-use std::sync::LazyLock;
+use schism_core::check::{Certificate, CheckName, Violation};
+use schism_core::run::{
+    LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome, SimulatorKind, Verdict,
+};
+use schism_core::trace::digest;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The comparison of `raft` and `dual-primary` in the `split-brain` scenario with seed 7.
-pub(crate) static SPLIT_BRAIN: LazyLock<SystemComparison> = LazyLock::new(|| {
-    let scenario = schism_core::scenario::load("split-brain").unwrap().prefer_fast();
-    compare(scenario, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap()
-});
-
-/// Returns a passing run of `raft`.
-pub(crate) fn passing_run() -> CompletedRun {
-    SPLIT_BRAIN.runs[0].clone()
-}
-
-/// Returns a run of `dual-primary` with a split-brain.
-pub(crate) fn failing_run() -> CompletedRun {
-    SPLIT_BRAIN.runs[1].clone()
-}
-
-/// Returns the outcome of [`passing_run`] with its seed set to `seed`.
+/// Returns the outcome of a run with `seed` that has passed.
 pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
+    let held = PropertyStatus::Held {
+        count: 40,
+        unit: "acknowledged write".into(),
+    };
     RunOutcome {
+        scenario: "split-brain".into(),
+        system: "raft".into(),
+        system_version: None,
         seed,
-        ..SPLIT_BRAIN.runs[0].outcome.clone()
+        sim: Some(SimulatorKind::Fast),
+        verdict: Verdict::Pass,
+        properties: PropertyTable(BTreeMap::from([(CheckName::SplitBrain, held)])),
+        model: CheckName::Linearizability,
+        violations: Vec::new(),
+        inconclusive: Vec::new(),
+        unmet_requirements: Vec::new(),
+        overloaded: false,
+        ended_early: false,
+        exits: Vec::new(),
+        refused_calls: BTreeSet::new(),
+        hardware_randomness: false,
+        liveness: LivenessResult::Ok,
+        converged: Some(true),
+        digest: digest::compute(&"run"),
+        schedule_digest: digest::compute(&"schedule"),
+        script_digest: digest::compute(&"script"),
+        acked: 90,
+        failed: 3,
+        unknown: 7,
+        lost_acked_writes: 0,
+        conflicting_acks: 0,
+        linearizable: Some(true),
+        leader_changes: 1,
+        leader_overlap_s: 0.0,
+        two_writers_s: 0.0,
+        acks_by_node: BTreeMap::from([("n1".into(), 90)]),
+        availability: Vec::new(),
+        recovered_ms: Some(50),
+        outages: Vec::new(),
+        simulated_s: 26.5,
+        tick_ms: 1,
+        nodes: 5,
+        hosts: 7,
+        counters: RunCounters::default(),
+        fault_kinds: BTreeSet::new(),
+        untested_faults: BTreeMap::new(),
+        untested_features: BTreeMap::new(),
+        coverage: BTreeMap::new(),
+        sometimes: BTreeMap::new(),
+        commands: BTreeMap::new(),
+    }
+}
+
+/// Returns an outcome that violates only `split_brain`.
+pub(crate) fn split_brain_outcome() -> RunOutcome {
+    let check = CheckName::SplitBrain;
+    let status = PropertyStatus::Violated {
+        certificate: Certificate::default(),
+    };
+    RunOutcome {
+        verdict: Verdict::Violation,
+        properties: PropertyTable(BTreeMap::from([(check, status)])),
+        violations: vec![Violation {
+            check,
+            certificate: Certificate::default(),
+        }],
+        acked: 120,
+        conflicting_acks: 2,
+        leader_changes: 0,
+        ..passing_outcome(7)
     }
 }

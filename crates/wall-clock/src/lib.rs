@@ -33,3 +33,6 @@ mod running_store;
 mod scheduling_delay;
 mod supervisor;
 mod unsupported_faults;
+
+pub use overload::excuse_delayed_results;
+pub use scheduling_delay::{DelaySample, SchedulingDelay};

@@ -26,9 +26,9 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};
 
 /// A system file, and the name by which the supervisor finds it.
-pub(crate) struct NamedStore {
-    pub argument: String,
-    pub spec: SystemSpec,
+pub struct NamedStore {
+    pub(crate) argument: String,
+    pub(crate) spec: SystemSpec,
 }
 
 impl NamedStore {

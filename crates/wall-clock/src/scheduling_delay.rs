@@ -23,15 +23,17 @@ pub(crate) const WHOLE_RUN: Range<ScenarioTime> = ScenarioTime::ZERO..ScenarioTi
 
 /// The scheduling delay over the course of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct SchedulingDelay {
+pub struct SchedulingDelay {
     /// Consecutive intervals of the run.
     pub samples: Vec<DelaySample>,
 }
 
 /// An interval of the run, with the longest time that one thread waited in it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct DelaySample {
+pub struct DelaySample {
+    /// The interval.
     pub period: Range<ScenarioTime>,
+    /// The longest wait.
     pub delay: Duration,
 }
 

@@ -14,6 +14,7 @@ mod exit_codes_and_json;
 mod fault_sources;
 mod fuzz;
 mod game_address;
+mod help;
 mod html_report;
 mod installed_binary;
 mod lessons;

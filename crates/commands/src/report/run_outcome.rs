@@ -289,32 +289,3 @@ pub(super) fn format_fault_counters(counters: &RunCounters) -> Option<String> {
     }
     (!items.is_empty()).then(|| items.join(", "))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use schism_viewer::TerminalStyle;
-
-    #[test]
-    fn violation_is_reported_with_evidence() {
-        let run = crate::test_fixtures::failing_run();
-        let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
-
-        assert!(text.contains(&run.outcome.digest.to_string()), "{text}");
-        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
-        snapbox::assert_data_eq!(text, snapbox::file!["snapshots/outcome.txt"]);
-    }
-
-    #[test]
-    fn rows_of_zeros_are_omitted() {
-        let mut run = crate::test_fixtures::failing_run();
-        run.outcome.counters = RunCounters::default();
-        run.outcome.lost_acked_writes = 0;
-        run.outcome.conflicting_acks = 0;
-
-        let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
-        for row in ["messages", "faults", "writes"] {
-            assert!(!text.contains(&format!("\n  {row} ")), "{text}");
-        }
-    }
-}

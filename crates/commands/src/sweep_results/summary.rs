@@ -370,7 +370,7 @@ mod tests {
     use super::*;
     use crate::report::Report;
     use crate::sweep_results::log::test_header;
-    use crate::test_fixtures;
+    use crate::test_fixtures::{self, split_brain_outcome};
     use schism_core::check::Violation;
     use schism_core::report::text::TextBuilder;
     use schism_viewer::terminal_style::TerminalStyle;
@@ -381,18 +381,6 @@ mod tests {
             cause,
             reason: String::new(),
         }
-    }
-
-    /// Returns an outcome that violates only `split_brain`.
-    fn split_brain_outcome() -> RunOutcome {
-        let mut failing = RunOutcome {
-            leader_changes: 0,
-            ..test_fixtures::failing_run().outcome
-        };
-        failing
-            .violations
-            .retain(|violation| violation.check == CheckName::SplitBrain);
-        failing
     }
 
     /// Returns an outcome that has the verdict "pass", but lists a liveness violation.

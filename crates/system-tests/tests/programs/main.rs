@@ -5,6 +5,9 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+mod etcd;
+mod wall_clock;
+
 use schism::prelude::*;
 use schism_core::host::lock;
 use std::io::{self, Read, Write};

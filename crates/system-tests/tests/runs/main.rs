@@ -14,6 +14,9 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod node_panics;
+#[cfg(target_os = "linux")]
+mod overload;
+mod perfetto_export;
 mod recordings;
 mod required_leader;
 mod scenario_errors;
@@ -21,6 +24,7 @@ mod scenario_files;
 mod second_leaders;
 mod shrinking;
 mod simulator_agreement;
+mod text_reports;
 mod ticket_sale;
 mod triggered_faults;
 mod untested;

@@ -1,7 +1,7 @@
 //! The subcommands that this crate adds to the command line.
 
 mod real_command;
-mod store_runs;
+pub mod store_runs;
 
 use crate::supervisor;
 use clap::Subcommand;

@@ -8,7 +8,10 @@ use schism_core::scenario::{DeclaredSystem, Generator, RunInput, RunSpec, StartD
 use schism_system_file::spec::SystemSpec;
 
 /// Loads a system file by name or path.
-pub(super) fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
+///
+/// # Errors
+/// Returns an error if `name` is another kind of system, or if the file is missing or invalid.
+pub fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
     if name.parse::<System>().is_ok_and(|system| system.program().is_none()) || is_program(name) {
         return Err(CliError::Usage(format!(
             "`{name}` runs only in the simulator, because it has no sockets of its own; use `run` or `compare`"
@@ -21,7 +24,10 @@ pub(super) fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
 }
 
 /// Returns the run of `seed` for each of `stores`. It is the one that the simulator would execute.
-pub(super) fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec<RunSpec>, CliError> {
+///
+/// # Errors
+/// Returns an error if the scenario is adaptive, or if a run needs the simulator.
+pub fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec<RunSpec>, CliError> {
     // A kind of fault that one store excludes is excluded for all of them.
     let mut excluded = Vec::new();
     for store in stores {
@@ -92,27 +98,7 @@ pub(super) fn run_with_progress(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::fault::kinds::FaultKindId;
     use schism_core::scenario::load;
-
-    #[test]
-    fn swarm_gives_the_run_that_the_simulator_executes() {
-        let mut scenario = load("small-cluster").unwrap();
-        scenario.swarm.as_mut().unwrap().nodes = [5, 5];
-        let nemesis = scenario.nemesis.as_mut().unwrap();
-        nemesis.kinds = vec![FaultKindId::Partition, FaultKindId::Pause];
-        nemesis.patterns.clear();
-
-        let stores = [resolve_system("etcd").unwrap()];
-        schism_system_file::register_systems();
-        let system = System::from_trusted_name("etcd").unwrap();
-
-        for seed in 0..3 {
-            let simulated = schism_core::run::generate(scenario.clone(), system, seed).unwrap();
-            assert_eq!(simulated.settings.topology().node_count, 5);
-            assert_eq!(generate(scenario.clone().into(), &stores, seed).unwrap(), [simulated]);
-        }
-    }
 
     #[test]
     fn adaptive_scenario_is_refused() {
