@@ -6,7 +6,7 @@ use crate::class::shared_class::SharedClass;
 use crate::class::state::{Ports, Record};
 use crate::complete_executable::run_worker;
 use crate::engine::Engine;
-use crate::http_server::{Backend, serve, serve_with_limits};
+use crate::http_server::{Backend, RequestQueue, serve, serve_with_limits};
 use axum::Router;
 use axum::http::Uri;
 use clap::Args;
@@ -151,7 +151,8 @@ impl PlaygroundArgs {
         let site_url = self.site_url.as_deref().unwrap_or_default();
         ServerAddresses { address, class: None }.print(site_url, terminal);
 
-        let never = serve(listener, backend, self.jobs.count(), site_url, Router::new()).await;
+        let queue = RequestQueue::new(self.jobs.count());
+        let never = serve(listener, backend, queue, site_url, Router::new()).await;
         match never {}
     }
 
@@ -189,9 +190,9 @@ impl PlaygroundArgs {
         };
         addresses.print(&routes.site_url, terminal);
 
-        let jobs = self.jobs.count();
+        let queue = RequestQueue::new(self.jobs.count());
         tokio::select! {
-            never = serve(teacher_listener, backend, jobs, &routes.site_url, routes.teacher) => match never {},
+            never = serve(teacher_listener, backend, queue, &routes.site_url, routes.teacher) => match never {},
             never = serve_with_limits(phone_listener, routes.phones, &CONNECTION_LIMITS) => match never {},
         }
     }

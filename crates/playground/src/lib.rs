@@ -28,8 +28,8 @@ pub mod cli;
 mod complete_executable;
 pub mod engine;
 #[cfg(feature = "cli")]
-mod game;
+pub mod game;
 #[cfg(feature = "cli")]
-mod http_server;
+pub mod http_server;
 #[cfg(feature = "cli")]
 mod voting;

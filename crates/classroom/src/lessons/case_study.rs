@@ -116,7 +116,7 @@ pub struct LookalikeRun {
 
 /// An evidence statement with its measured value.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct MeasuredEvidence {
+pub struct MeasuredEvidence {
     /// The statement. `{}` is replaced by the value.
     pub text: String,
     /// The value and its unit.
@@ -125,15 +125,15 @@ pub(crate) struct MeasuredEvidence {
 
 /// The evidence gathered from a case's run.
 #[derive(Debug, Clone)]
-pub(crate) struct CaseRun {
+pub struct CaseRun {
     /// The evidence shown at the start.
     pub symptom: MeasuredEvidence,
     /// The finding of each inquiry, in order.
     pub findings: Vec<MeasuredEvidence>,
     /// The timeline of each request.
-    pub timelines: Vec<RequestTimeline>,
+    pub(crate) timelines: Vec<RequestTimeline>,
     /// The duration of the run, in simulated seconds.
-    pub simulated_s: f64,
+    pub(crate) simulated_s: f64,
     /// The digest of the run.
     pub digest: Digest,
 }
@@ -196,7 +196,7 @@ impl MeasuredEvidence {
 
 impl CaseRun {
     /// Returns the slowest failed request and the median successful one.
-    pub(crate) fn representative_requests(&self) -> Vec<&RequestTimeline> {
+    pub fn representative_requests(&self) -> Vec<&RequestTimeline> {
         let ended = self.timelines.iter().filter(|request| request.ended.is_some());
         let (mut served, mut unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
             ended.partition(|request| request.served == Some(true));
@@ -254,7 +254,7 @@ impl CaseStudy {
     ///
     /// # Panics
     /// Panics if the lesson's code panics, or if the case refers to an unknown variant or claim.
-    pub(crate) fn run_incident(&self, seed: u64) -> Result<CaseRun, RunError> {
+    pub fn run_incident(&self, seed: u64) -> Result<CaseRun, RunError> {
         let model = self.model();
         let variant = model
             .variant(&self.incident.variant)
@@ -287,7 +287,7 @@ impl CaseStudy {
     ///
     /// # Errors
     /// Returns an error if an inquiry does not exist or the total exceeds the time budget.
-    pub(crate) fn minutes_for(&self, requested: &[usize]) -> Result<u32, ValidationError> {
+    pub fn minutes_for(&self, requested: &[usize]) -> Result<u32, ValidationError> {
         let mut minutes = 0;
         for number in requested {
             let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));
@@ -320,153 +320,4 @@ fn model_with_parameters(lesson: &str, simulation: &ChoiceSimulation) -> Arc<dyn
     file.model
         .with_parameters(&simulation.parameters)
         .unwrap_or_else(|error| panic!("{lesson}: {error}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::question::{find_choice_letter, parse_choice};
-    use super::*;
-
-    const SEED: u64 = 3;
-
-    #[test]
-    fn correct_letters_differ_between_cases() {
-        // For each case, collect the letters of the correct cause and the correct fix under ten seeds.
-        let mut letters: Vec<Vec<String>> = Vec::new();
-        for case in all_cases() {
-            let mut cause_letters = Vec::new();
-            let mut fix_letters = Vec::new();
-            for seed in 0..10 {
-                let shuffled = case.clone().shuffled(seed);
-                cause_letters.push(find_choice_letter(&shuffled.causes, |cause| cause.correct));
-                fix_letters.push(find_choice_letter(&shuffled.fix.choices, |choice| choice.correct));
-            }
-            letters.push(cause_letters);
-            letters.push(fix_letters);
-        }
-
-        // Each sequence uses the first three letters, and differs from all earlier sequences.
-        for (number, sequence) in letters.iter().enumerate() {
-            for letter in ["a", "b", "c"] {
-                assert!(sequence.contains(&letter.to_string()), "{letters:?}");
-            }
-            assert!(!letters[..number].contains(sequence), "{letters:?}");
-        }
-    }
-
-    #[test]
-    fn every_number_in_the_evidence_is_measured() {
-        for case in all_cases() {
-            let run_result = case.run_incident(SEED).unwrap();
-
-            // A text has one placeholder for its measured value. Without a value, it must contain no number.
-            for evidence in run_result.findings.iter().chain([&run_result.symptom]) {
-                let context = format!("{}: {}", case.name, evidence.text);
-                let placeholders = evidence.text.matches("{}").count();
-                if evidence.value.is_some() {
-                    assert_eq!(placeholders, 1, "{context}");
-                } else {
-                    assert_eq!(placeholders, 0, "{context}");
-                    let has_number = evidence.text.contains(|c: char| c.is_ascii_digit());
-                    assert!(!has_number, "unmeasured number: {context}");
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn incident_is_reproducible_and_has_representative_requests() {
-        for case in all_cases() {
-            let run_result = case.run_incident(SEED).unwrap();
-            let rerun = case.run_incident(SEED).unwrap();
-            assert_eq!(rerun.digest, run_result.digest, "{}", case.name);
-
-            if case.inquiries.iter().any(|inquiry| inquiry.shows_traces) {
-                let served: Vec<_> = run_result
-                    .representative_requests()
-                    .iter()
-                    .map(|request| request.served)
-                    .collect();
-                assert_eq!(
-                    served,
-                    [Some(false), Some(true)],
-                    "{}: expected one failed and one successful request",
-                    case.name
-                );
-            }
-        }
-    }
-
-    fn assert_shows_symptom(lookalike: &LookalikeRun, context: &str) {
-        let model = model_with_parameters(&lookalike.lesson, &lookalike.simulation);
-        let variant = model.variant(&lookalike.simulation.variant).unwrap();
-        let run = run_variant(&*model, model.setup(variant, SEED)).unwrap();
-
-        let claim = &lookalike.symptom.claim;
-        let Some(value) = measured_value(&run.results.measured, claim) else {
-            panic!("{context}: {claim} is not measured");
-        };
-        assert!(lookalike.symptom.is_met(value), "{context}: {claim} is {value}");
-    }
-
-    #[test]
-    fn every_cause_fits_the_symptom_and_is_decided_by_evidence() {
-        for case in all_cases() {
-            let correct_causes = case.causes.iter().filter(|cause| cause.correct).count();
-            assert_eq!(correct_causes, 1, "{}", case.name);
-
-            for cause in &case.causes {
-                let context = format!("{}: {}", case.name, cause.text);
-                assert!(!cause.decided_by.is_empty(), "{context}: no inquiry decides this cause");
-                let exists = |number: &usize| (1..=case.inquiries.len()).contains(number);
-                assert!(cause.decided_by.iter().all(exists), "{context}");
-
-                assert_eq!(
-                    cause.correct,
-                    cause.lookalike.is_none(),
-                    "{context}: exactly the incorrect causes need a lookalike run"
-                );
-
-                let Some(lookalike) = &cause.lookalike else { continue };
-                assert_ne!(lookalike.lesson, case.lesson, "{context}");
-                assert_shows_symptom(lookalike, &context);
-            }
-        }
-    }
-
-    #[test]
-    fn only_correct_fix_works() {
-        for case in all_cases() {
-            choice_simulation::validate_simulations(&*case.model(), &case.fix).unwrap();
-            for (index, choice) in case.fix.choices.iter().enumerate() {
-                let Some(results) = case.simulate_fix(index, SEED).unwrap() else {
-                    continue;
-                };
-                let is_fixed = results.iter().all(|criterion| criterion.met);
-                assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
-            }
-        }
-    }
-
-    #[test]
-    fn budget_excludes_some_evidence() {
-        for case in all_cases() {
-            // The time budget covers the inquiries that decide the correct cause, but not all inquiries.
-            let all: Vec<usize> = (1..=case.inquiries.len()).collect();
-            assert!(case.minutes_for(&all).is_err(), "{}", case.name);
-            let needed = &case.causes.iter().find(|cause| cause.correct).unwrap().decided_by;
-            assert!(case.minutes_for(needed).is_ok(), "{}", case.name);
-
-            // Inquiries are numbered from 1, so neither of these exists.
-            assert!(case.minutes_for(&[0]).is_err());
-            assert!(case.minutes_for(&[99]).is_err());
-        }
-    }
-
-    #[test]
-    fn choice_letter_is_parsed_to_an_index() {
-        let choice_count = 2;
-        assert_eq!(parse_choice(" B", choice_count), Ok(1));
-        assert!(parse_choice("c", choice_count).unwrap_err().help.contains("a, b"));
-    }
 }

@@ -62,7 +62,7 @@ pub(super) fn capitalize(text: &str) -> String {
 ///
 /// # Errors
 /// Returns an error if a choice does neither, or if a criterion or simulation is invalid.
-pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question) -> Result<(), ValidationError> {
+pub fn validate_simulations(model: &dyn LessonModel, question: &Question) -> Result<(), ValidationError> {
     if question.criteria.is_empty() {
         if question.choices.iter().any(|choice| choice.simulation.is_some()) {
             return Err(ValidationError::new(
@@ -298,45 +298,4 @@ fn run_label(parameters: &toml::Table) -> String {
         .map(|(name, value)| format!("{name} = {value}"))
         .collect();
     format!("Run with {}", settings.join(", "))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::lesson_file::LessonFile;
-    use super::super::lesson_registry::find_builtin_lesson;
-
-    #[test]
-    fn invalid_simulations_are_rejected() {
-        let text = find_builtin_lesson("retry-storm").unwrap().text;
-        // Each case replaces `from` with `to` in a valid lesson, whose correct choice simulates `budget`.
-        for (from, to, expected) in [
-            ("simulation = { variant = \"budget\" }", "", "has no simulation"),
-            (
-                "simulation = { variant = \"budget\" }",
-                "not_simulated = \"it is obvious\"",
-                "has no simulation",
-            ),
-            (
-                "simulation = { variant = \"budget\" }",
-                "simulation = { variant = \"bugdet\" }",
-                "did you mean `budget`?",
-            ),
-            (
-                "simulation = { variant = \"budget\" }",
-                "simulation = { variant = \"budget\" }\nnot_simulated = \"it is obvious\"",
-                "has both",
-            ),
-            ("\"{retries + 2}\"", "500", "`retries` is 500"),
-            ("{ retries =", "{ retrys =", "unknown field `retrys`"),
-            ("at_least = 95.0\n", "", "has no bound"),
-        ] {
-            assert!(text.contains(from), "the lesson does not contain `{from}`");
-            let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1))
-                .unwrap_err()
-                .to_plain_text();
-
-            assert!(message.starts_with("own.toml:"), "{message}");
-            assert!(message.contains(expected), "{expected} in:\n{message}");
-        }
-    }
 }

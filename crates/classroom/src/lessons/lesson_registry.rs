@@ -7,9 +7,6 @@ use std::sync::{Arc, LazyLock};
 use toml::Spanned;
 use toml::de::DeValue;
 
-/// A function that parses and validates a lesson's parameters.
-type ParseModel = fn(TomlDocument<'_>, &Spanned<DeValue<'_>>) -> Result<Arc<dyn LessonModel>, ScenarioError>;
-
 /// An entry of the lesson registry.
 #[derive(Debug)]
 pub struct BuiltinLesson {
@@ -17,7 +14,6 @@ pub struct BuiltinLesson {
     pub name: &'static str,
     /// The contents of the lesson's file in `lessons/`.
     pub text: &'static str,
-    pub(super) parse_model: ParseModel,
 }
 
 macro_rules! lessons {
@@ -35,8 +31,23 @@ macro_rules! lessons {
         pub static LESSONS: &[BuiltinLesson] = &[$(BuiltinLesson {
             name: $name,
             text: include_str!(concat!("../../lessons/", $name, ".toml")),
-            parse_model: parse_model::<super::$module::$model>,
         }),*];
+
+        impl BuiltinLesson {
+            /// Parses and validates the parameters of this lesson's model.
+            // This is not a field, because rustc compiles all code to which a static refers, even if nothing uses the
+            // static. The executable of the unit tests would then contain every lesson.
+            pub(super) fn parse_model(
+                &self,
+                document: TomlDocument<'_>,
+                parameters: &Spanned<DeValue<'_>>,
+            ) -> Result<Arc<dyn LessonModel>, ScenarioError> {
+                match self.name {
+                    $($name => parse_model::<super::$module::$model>(document, parameters),)*
+                    name => unreachable!("`{name}` is not in `LESSONS`"),
+                }
+            }
+        }
     };
 }
 

@@ -193,7 +193,7 @@ impl LessonText {
     ///
     /// # Errors
     /// Returns an error if the number of answers is wrong or an answer is not valid for its question.
-    pub(crate) fn parse_answers(&self, text: &str) -> Result<Vec<String>, ValidationError> {
+    pub fn parse_answers(&self, text: &str) -> Result<Vec<String>, ValidationError> {
         let parts: Vec<String> = text.split(',').map(|part| part.trim().to_lowercase()).collect();
         if parts.len() != self.questions.len() {
             let help = format!("example: {}", self.example_answers());
@@ -293,134 +293,7 @@ pub fn student_seed(student: &str, lesson: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lesson_file::find_lesson;
-    use super::super::predictions::{Measurement, check_predictions};
     use super::*;
-
-    fn lesson() -> LessonText {
-        find_lesson("pool-exhaustion").unwrap().lesson
-    }
-
-    #[test]
-    fn invalid_answers_report_allowed_values() {
-        // The lesson asks for a percentage and then for a choice.
-        let lesson = lesson();
-        for (text, expected) in [
-            ("1", "found 1"),
-            ("x,a", "not a number"),
-            ("nan,a", "not a number"),
-            ("1,z", "allowed: a, b"),
-            ("150,a", "`150` is out of range allowed: 0 to 100"),
-            ("100.1 %,a", "allowed: 0 to 100"),
-            ("-1,a", "allowed: 0 to 100"),
-        ] {
-            let ValidationError { problem, help } = lesson.parse_answers(text).unwrap_err();
-            assert!(
-                format!("{problem} {help}").contains(expected),
-                "{text}: {problem}, {help}"
-            );
-        }
-    }
-
-    #[test]
-    fn valid_answers_are_normalized() {
-        // The lesson asks for a percentage and then for a choice.
-        let lesson = lesson();
-        assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
-        assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
-        assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
-    }
-
-    #[test]
-    fn time_answer_has_only_a_lower_bound() {
-        let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
-        assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
-        assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
-    }
-
-    const MEASURED: f64 = 40.0;
-
-    /// Returns the results of a run that measured [`MEASURED`] for the lesson's first question, which is numeric.
-    fn measured_claims(lesson: &LessonText) -> [CheckedClaim; 1] {
-        let (claim, variant, _) = lesson.questions[0].as_numeric().unwrap();
-        [CheckedClaim {
-            name: claim.into(),
-            statement: None,
-            variant: variant.into(),
-            predicted: 0.0,
-            measured: Some(MEASURED),
-            unit: "%".into(),
-            tolerance: 1.0,
-            holds: false,
-            rationale: String::new(),
-        }]
-    }
-
-    #[test]
-    fn number_is_approximate_if_accepted_but_not_exact() {
-        let lesson = lesson();
-        let claims = measured_claims(&lesson);
-        let (_, _, tolerance) = lesson.questions[0].as_numeric().unwrap();
-
-        let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
-        assert!(!is_approximate(MEASURED));
-        assert!(is_approximate(MEASURED - 0.1 + tolerance));
-        assert!(!is_approximate(MEASURED + 0.1 + tolerance));
-    }
-
-    #[test]
-    fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
-        // The lesson has a numeric question, followed by a multiple-choice question.
-        let lesson = lesson();
-        let claims = measured_claims(&lesson);
-        let (_, _, tolerance) = lesson.questions[0].as_numeric().unwrap();
-        let just_within_tolerance = MEASURED - 0.1 + tolerance;
-        let just_outside_tolerance = MEASURED + 0.1 + tolerance;
-
-        let correct = lesson.questions[1]
-            .choices
-            .iter()
-            .position(|choice| choice.correct)
-            .unwrap();
-        let letter = |index: usize| super::super::question::choice_letter(index).to_string();
-
-        let right_answers = [just_within_tolerance.to_string(), letter(correct)];
-        for graded in grade_answers(&lesson, &right_answers, &claims) {
-            assert!(graded.is_correct, "{graded:?}");
-        }
-
-        let wrong = (correct + 1) % 3;
-        let wrong_answers = [just_outside_tolerance.to_string(), letter(wrong)];
-        for graded in grade_answers(&lesson, &wrong_answers, &claims) {
-            assert!(!graded.is_correct, "{graded:?}");
-            assert!(!graded.solution.is_empty(), "{graded:?}");
-        }
-
-        assert!(
-            !grade_answers(&lesson, &right_answers, &[])[0].is_correct,
-            "an unmeasured claim makes no answer correct"
-        );
-    }
-
-    #[test]
-    fn choices_with_values_are_graded_by_the_run() {
-        let file = find_lesson("raft-election").unwrap();
-        let question = &file.lesson.questions[0];
-        let (claim, variant) = question.measurement().unwrap();
-        let grades = |measured: &[Measurement]| {
-            let claims = check_predictions(&file.model.predict(), variant, measured);
-            ["a", "b", "c"].map(|letter| question.grade(letter, &claims).is_correct)
-        };
-
-        let claim = claim.to_owned().leak();
-        assert_eq!(grades(&[Measurement::new(claim, 2.0)]), [true, false, false]);
-        assert_eq!(
-            grades(&[Measurement::new(claim, 4.0)]),
-            [false, false, true],
-            "the run overrides the prediction"
-        );
-        assert_eq!(grades(&[]), [false; 3]);
-    }
 
     #[test]
     fn seeds_differ_by_student_and_lesson() {

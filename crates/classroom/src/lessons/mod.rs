@@ -16,9 +16,9 @@
 //! * [`evidence_tables`]: the tables that an on-call engineer would see.
 //! * [`network_diagram`]: the sites and nodes that a question refers to.
 //! * `request_tracing`: the timeline of each request.
-//! * `simulation_helpers`: servers and clients in the simulator.
-//! * `http`, `dns`, `tls`, `quic`: protocols, built on hyper, hickory, rustls and quinn.
-//! * `page_load`: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
+//! * [`simulation_helpers`]: servers and clients in the simulator.
+//! * `http`, `dns`, [`tls`], [`quic`]: protocols, built on hyper, hickory, rustls and quinn.
+//! * [`page_load`]: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
 //! * `tcp_log_tables`: TCP stack logs as tables.
 //! * `components`: a reusable client, load balancer, queue and request log.
 //! * `replication_helpers`: the testbed's own systems as variants.
@@ -47,12 +47,12 @@ pub mod variant_comparison;
 mod components;
 mod dns;
 mod http;
-mod page_load;
-mod quic;
+pub mod page_load;
+pub mod quic;
 mod replication_helpers;
-mod simulation_helpers;
+pub mod simulation_helpers;
 mod tcp_log_tables;
-mod tls;
+pub mod tls;
 
 mod central_or_peer;
 mod connection_storm;

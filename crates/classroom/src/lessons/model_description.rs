@@ -21,7 +21,7 @@ pub struct ModelDescription {
     /// The effects that are modelled by a constant instead of being simulated.
     pub(super) modelled: Vec<String>,
     /// The minimum and maximum of each parameter whose range does not depend on others.
-    pub(super) bounds: BTreeMap<&'static str, (f64, f64)>,
+    pub bounds: BTreeMap<&'static str, (f64, f64)>,
 }
 
 /// One design of the system that a lesson studies.

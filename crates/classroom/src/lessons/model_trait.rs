@@ -167,12 +167,12 @@ impl dyn LessonModel + '_ {
     }
 
     /// Returns a variant's one-line description, with its placeholders filled in.
-    pub(crate) fn describe_variant(&self, variant: &LessonVariant) -> String {
+    pub fn describe_variant(&self, variant: &LessonVariant) -> String {
         self.render(&variant.description)
     }
 
     /// Returns the conditions under which the predictions apply, with units.
-    pub(crate) fn assumptions(&self) -> Vec<String> {
+    pub fn assumptions(&self) -> Vec<String> {
         self.description()
             .assumptions
             .iter()

@@ -3,7 +3,7 @@
 
 mod http3;
 mod http_over_tcp;
-mod packetized_stream;
+pub mod packetized_stream;
 
 use super::request_tracing::{self, CallGuard, CallKey};
 use hyper::Request;
@@ -26,7 +26,7 @@ pub(crate) const PACKET_OVERHEAD_BYTES: u16 = 40;
 
 /// The HTTP version that a browser and a server use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum HttpVersion {
+pub enum HttpVersion {
     /// HTTP/1.1 over the given number of connections, each with one request at a time.
     Http1(u32),
     /// HTTP/2: all requests are multiplexed over one TCP connection.
@@ -36,11 +36,12 @@ pub(crate) enum HttpVersion {
 }
 
 /// A callback that receives the length of each packet that a server sends.
-pub(crate) type PacketCallback = Arc<dyn Fn(usize) + Send + Sync>;
+pub type PacketCallback = Arc<dyn Fn(usize) + Send + Sync>;
 
 /// The settings that a server and a browser share.
 #[derive(Clone)]
-pub(crate) struct PageConfig {
+pub struct PageConfig {
+    /// The HTTP version.
     pub protocol: HttpVersion,
     /// The maximum packet size in bytes, excluding IP, TCP and UDP headers.
     pub max_packet_bytes: u16,
@@ -64,7 +65,7 @@ impl PageConfig {
 
 /// Serves resources forever. For each request, the server calls `ready` with the path, awaits the returned future, and
 /// then sends the resource.
-pub(crate) async fn serve<F>(host: Host, config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
+pub async fn serve<F>(host: Host, config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
 where
     F: Future<Output = ()> + 'static,
 {
@@ -89,7 +90,7 @@ where
 
 /// The timing of one resource, as seen by the browser.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ResourceTiming {
+pub struct ResourceTiming {
     /// The time at which the resource was requested.
     pub requested: ScenarioTime,
     /// The time at which its last byte arrived.
@@ -149,7 +150,7 @@ impl PageLoad {
 }
 
 /// A browser with its connections to one server.
-pub(crate) struct Browser {
+pub struct Browser {
     host: Host,
     server: HostId,
     config: PageConfig,
@@ -161,7 +162,7 @@ impl Browser {
     ///
     /// # Errors
     /// Returns an error if the server is unreachable.
-    pub(crate) async fn open(host: &Host, server: &str, config: PageConfig) -> io::Result<Browser> {
+    pub async fn open(host: &Host, server: &str, config: PageConfig) -> io::Result<Browser> {
         let server_id = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
         let count = if let HttpVersion::Http1(connections) = config.protocol {
             connections
@@ -194,7 +195,7 @@ impl Browser {
     ///
     /// # Errors
     /// Returns an error if a resource is not received in full.
-    pub(crate) async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<ResourceTiming>> {
+    pub async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<ResourceTiming>> {
         let worker_connections = self.lend_connections(paths.len());
         let page = Rc::new(PageLoad {
             host: self.host.clone(),
@@ -266,83 +267,6 @@ impl PageConnection {
             PageConnection::Http1(http1) => http1.get(path).await,
             PageConnection::Http2(http2) => http2.get(path).await,
             PageConnection::Http3(http3) => http3.get(path).await,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
-    use super::*;
-    use std::collections::BTreeSet;
-
-    #[derive(Clone, Default)]
-    struct LoadLog {
-        timings: Vec<ResourceTiming>,
-        /// The number of packets after the handshake that were more than half full.
-        large_packets: u32,
-    }
-
-    /// Loads four resources from the server, and logs their timings.
-    async fn browse(host: Host, config: PageConfig, log: SharedValue<LoadLog>) {
-        let mut browser = Browser::open(&host, "server", config).await.unwrap();
-        // Do not count the packets of the handshake.
-        log.with(|log| log.large_packets = 0);
-
-        let paths = (0..4).map(|number| format!("/{number}")).collect();
-        let loaded = browser.load(paths).await.unwrap();
-        log.with(|log| log.timings = loaded);
-        std::future::pending().await
-    }
-
-    /// Loads four resources. Returns their timings, and the number of packets that the server sent more than half full.
-    fn load(protocol: HttpVersion, packets_per_resource: u32) -> LoadLog {
-        let log = SharedValue::new(LoadLog::default());
-        let server_log = log.clone();
-        let browser_log = log.clone();
-
-        const MAX_PACKET_BYTES: u16 = 1200;
-        let count_large_packet = move |length| {
-            if length > usize::from(MAX_PACKET_BYTES / 2) {
-                server_log.with(|log| log.large_packets += 1);
-            }
-        };
-        let config = PageConfig {
-            protocol,
-            max_packet_bytes: MAX_PACKET_BYTES,
-            packets_per_resource,
-            on_packet_sent: Arc::new(count_large_packet),
-        };
-
-        let server_config = config.clone();
-        let timing = Timing {
-            tick: Duration::from_millis(1),
-            duration: Duration::from_secs(5),
-            latency: Duration::from_millis(10),
-        };
-        let seed = 5;
-        let sim = SimulationBuilder::new(seed, timing)
-            .with_host("server", move |host| {
-                serve(host, server_config.clone(), |_| std::future::ready(()))
-            })
-            .with_host("browser", move |host| browse(host, config.clone(), browser_log.clone()));
-
-        sim.run().unwrap();
-        log.take()
-    }
-
-    #[test]
-    fn resource_fills_configured_packets_on_every_protocol() {
-        for protocol in [HttpVersion::Http1(2), HttpVersion::Http2, HttpVersion::Http3] {
-            for packets in 2..=4 {
-                let LoadLog { timings, large_packets } = load(protocol, packets);
-                assert_eq!(timings.len(), 4, "{protocol:?}");
-                assert_eq!(large_packets, 4 * packets, "{protocol:?}");
-
-                let requested: BTreeSet<ScenarioTime> = timings.iter().map(|timing| timing.requested).collect();
-                let rounds = if protocol == HttpVersion::Http1(2) { 2 } else { 1 };
-                assert_eq!(requested.len(), rounds, "{protocol:?}: {timings:?}");
-            }
         }
     }
 }

@@ -133,7 +133,7 @@ pub(super) fn shuffle<T>(choices: &mut Vec<T>, seed: u64, question: usize) {
 
 impl SuccessCriterion {
     /// Returns whether a measurement meets the criterion. NaN never does.
-    pub(super) fn is_met(&self, measured: f64) -> bool {
+    pub fn is_met(&self, measured: f64) -> bool {
         measured >= self.at_least.unwrap_or(f64::NEG_INFINITY) && measured <= self.at_most.unwrap_or(f64::INFINITY)
     }
 }
@@ -372,5 +372,12 @@ mod tests {
         assert!(!criterion(None, Some(1.0)).is_met(1.1));
         assert!(!criterion(Some(0.0), None).is_met(f64::NAN));
         assert!(!criterion(None, Some(0.0)).is_met(f64::NAN));
+    }
+
+    #[test]
+    fn choice_letter_is_parsed_to_an_index() {
+        let choice_count = 2;
+        assert_eq!(parse_choice(" B", choice_count), Ok(1));
+        assert!(parse_choice("c", choice_count).unwrap_err().help.contains("a, b"));
     }
 }

@@ -29,7 +29,7 @@ const KEY: Key = Key(0);
 ///
 /// The registry has more in a native build. They would make it differ from the WebAssembly build, and let a request to
 /// the playground start a third-party server.
-pub(crate) fn classroom_systems() -> Vec<System> {
+pub fn classroom_systems() -> Vec<System> {
     [
         &schism_kv::SYSTEMS[..],
         schism_engines::systems::DESIGNS,

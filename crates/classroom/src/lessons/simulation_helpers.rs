@@ -29,15 +29,17 @@ struct NamedHost {
 
 /// The time scale of a simulation.
 #[derive(Clone, Copy)]
-pub(crate) struct Timing {
+pub struct Timing {
+    /// The length of one step of the simulator.
     pub tick: Duration,
+    /// The simulated length of the run.
     pub duration: Duration,
     /// The one-way delay between any two hosts.
     pub latency: Duration,
 }
 
 /// A builder for a simulation of named hosts.
-pub(crate) struct SimulationBuilder {
+pub struct SimulationBuilder {
     seed: u64,
     timing: Timing,
     faults: Vec<Fault>,
@@ -45,7 +47,10 @@ pub(crate) struct SimulationBuilder {
 }
 
 /// Returns the ID of the host with the given name.
-pub(crate) fn host_id(host: &Host, name: &str) -> HostId {
+///
+/// # Panics
+/// Panics if the simulation has no such host.
+pub fn host_id(host: &Host, name: &str) -> HostId {
     host.sim_state()
         .host_by_name(name)
         .expect("the lesson defines this host")
@@ -53,7 +58,7 @@ pub(crate) fn host_id(host: &Host, name: &str) -> HostId {
 
 impl SimulationBuilder {
     /// Creates a simulation without hosts.
-    pub(crate) fn new(seed: u64, timing: Timing) -> SimulationBuilder {
+    pub fn new(seed: u64, timing: Timing) -> SimulationBuilder {
         SimulationBuilder {
             seed,
             timing,
@@ -63,13 +68,13 @@ impl SimulationBuilder {
     }
 
     /// Adds faults.
-    pub(crate) fn with_faults(mut self, faults: &[Fault]) -> SimulationBuilder {
+    pub fn with_faults(mut self, faults: &[Fault]) -> SimulationBuilder {
         self.faults.extend_from_slice(faults);
         self
     }
 
     /// Adds a host.
-    pub(crate) fn with_host<F>(mut self, name: &str, process: impl Fn(Host) -> F + 'static) -> SimulationBuilder
+    pub fn with_host<F>(mut self, name: &str, process: impl Fn(Host) -> F + 'static) -> SimulationBuilder
     where
         F: Future<Output = ()> + 'static,
     {
@@ -106,7 +111,7 @@ impl SimulationBuilder {
     ///
     /// # Errors
     /// Returns an error if [`simulate`] fails.
-    pub(crate) fn run(self) -> Result<VariantResults, RunError> {
+    pub fn run(self) -> Result<VariantResults, RunError> {
         let Timing {
             tick,
             duration,
@@ -317,24 +322,4 @@ pub(crate) fn assign_random_kinds(
 /// Returns the random number stream that generates a lesson's workload.
 pub(crate) fn workload_rng(seed: u64) -> RngStream {
     rng::stream(seed, "load")
-}
-
-/// A value that the hosts of a test share with the test.
-#[cfg(test)]
-#[derive(Clone)]
-pub(crate) struct SharedValue<T>(std::sync::Arc<std::sync::Mutex<T>>);
-
-#[cfg(test)]
-impl<T: Default> SharedValue<T> {
-    pub(crate) fn new(value: T) -> SharedValue<T> {
-        SharedValue(std::sync::Arc::new(value.into()))
-    }
-
-    pub(crate) fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> R {
-        f(&mut schism_core::host::lock(&self.0))
-    }
-
-    pub(crate) fn take(&self) -> T {
-        self.with(std::mem::take)
-    }
 }

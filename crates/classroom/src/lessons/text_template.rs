@@ -17,7 +17,7 @@ use schism_core::scenario::name_suggestions::allowed_names_help;
 use std::collections::BTreeMap;
 
 /// The text of a placeholder whose value is unavailable.
-pub(super) const UNAVAILABLE: &str = "(not available)";
+pub const UNAVAILABLE: &str = "(not available)";
 
 /// Enough decimal places for any parameter, and few enough to hide floating-point errors.
 const DEFAULT_DECIMALS: u8 = 6;
@@ -239,7 +239,7 @@ fn syntax_error(problem: impl Into<String>) -> ValidationError {
 }
 
 /// Formats a number for prose, with thousands separators and without trailing zeros.
-pub(super) fn format_number(value: f64) -> String {
+pub fn format_number(value: f64) -> String {
     format_rounded(value, DEFAULT_DECIMALS)
 }
 

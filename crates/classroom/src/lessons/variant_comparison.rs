@@ -130,7 +130,7 @@ pub fn compare_sequentially(
     Ok(build_comparison(model, seed, runs))
 }
 
-pub(super) fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -> VariantComparison {
+fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -> VariantComparison {
     let predictions = model.predict();
     let claims = runs
         .iter()

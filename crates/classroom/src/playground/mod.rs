@@ -70,27 +70,3 @@ impl Extension for Classroom {
         Ok(response)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::{Value, json};
-
-    pub(super) fn send(request: &Value) -> Value {
-        serde_json::from_str(&ENGINE.handle_request(&request.to_string())).expect("the response is valid JSON")
-    }
-
-    /// Sends a request that must be refused, and returns the reason.
-    pub(super) fn error_message(request: Value) -> String {
-        let response = send(&request);
-        assert_eq!(response["kind"], "refused", "{response}");
-        response["message"].as_str().unwrap().to_owned()
-    }
-
-    /// `schism-playground` has its own list of the names, because it does not contain the systems.
-    #[test]
-    fn catalogue_lists_the_systems_of_the_extension() {
-        let names: Vec<&str> = classroom_systems().into_iter().map(System::name).collect();
-        assert_eq!(send(&json!({"request": "catalogue"}))["systems"], json!(names));
-    }
-}

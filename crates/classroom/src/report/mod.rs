@@ -6,10 +6,10 @@
 //! * [`lesson_html`]: a lesson's results as a standalone HTML page.
 //! * [`terminal_text`]: claims, tables and choices as 80-column text.
 //! * [`student_submission`]: the file that a student submits.
-//! * `class_report`: a class's submissions as a standalone HTML page.
+//! * [`class_report`]: a class's submissions as a standalone HTML page.
 
 pub mod case_study_view;
-pub(crate) mod class_report;
+pub mod class_report;
 pub mod evidence_chart;
 pub mod lesson_html;
 pub mod lesson_view;

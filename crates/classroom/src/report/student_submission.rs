@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A student's answers to one lesson.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Submission {
+pub struct Submission {
     schema: u32,
     kind: String,
     /// The name of the lesson.
@@ -30,13 +30,7 @@ pub(crate) struct Submission {
 
 impl Submission {
     /// Creates a submission with a valid checksum.
-    pub(crate) fn new(
-        lesson_file: &LessonFile,
-        student: &str,
-        seed: u64,
-        answer: Vec<String>,
-        digest: Digest,
-    ) -> Submission {
+    pub fn new(lesson_file: &LessonFile, student: &str, seed: u64, answer: Vec<String>, digest: Digest) -> Submission {
         let placeholder = digest::compute("");
         let mut submission = Submission {
             schema: json_lines::SCHEMA_VERSION,
@@ -54,7 +48,7 @@ impl Submission {
     }
 
     /// Computes the checksum of the current contents.
-    pub(crate) fn compute_checksum(&self) -> Digest {
+    pub fn compute_checksum(&self) -> Digest {
         let content = (
             &self.lesson,
             self.lesson_version,
@@ -67,7 +61,7 @@ impl Submission {
     }
 
     /// Returns the name of the submission's file.
-    pub(crate) fn file_name(&self) -> String {
+    pub fn file_name(&self) -> String {
         submission_file_name(&self.student, &self.lesson)
     }
 
@@ -104,7 +98,6 @@ pub(crate) fn submission_file_name(student: &str, lesson: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lessons;
 
     #[test]
     fn student_id_must_be_safe_in_file_names() {
@@ -113,29 +106,6 @@ mod tests {
         }
         for id in ["", "../ada", "a/b", "ada lovelace", "-x", ".ada", &"x".repeat(65)] {
             assert!(parse_student_id(id).is_err(), "{id}");
-        }
-    }
-
-    #[test]
-    fn checksum_covers_every_field() {
-        let lesson_file = lessons::find_lesson("retry-storm").unwrap();
-        let seed = 7;
-        let answers = vec!["0".into(), "c".into()];
-        let submission = Submission::new(&lesson_file, "ada", seed, answers, digest::compute("runs"));
-        assert_eq!(submission.checksum, submission.compute_checksum());
-
-        let changes: [fn(&mut Submission); 6] = [
-            |a| a.lesson.push('x'),
-            |a| a.lesson_version += 1,
-            |a| a.student.push('x'),
-            |a| a.seed += 1,
-            |a| a.answer[1] = "b".into(),
-            |a| a.digest = digest::compute("other runs"),
-        ];
-        for change in changes {
-            let mut edited = submission.clone();
-            change(&mut edited);
-            assert_ne!(edited.compute_checksum(), submission.checksum);
         }
     }
 }

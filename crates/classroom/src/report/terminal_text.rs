@@ -198,7 +198,7 @@ pub(super) fn format_choice(letter: char, text: &str) -> String {
 }
 
 /// Formats a diagram with the first site on the left, and one line for its link to each other site.
-pub(super) fn format_diagram(diagram: &NetworkDiagram) -> String {
+pub fn format_diagram(diagram: &NetworkDiagram) -> String {
     let format_site = |site: &DiagramSite| format!("{} [{}]", site.name, site.nodes.join(" "));
     let first = format!("  {} -", format_site(&diagram.sites[0]));
     let indent = " ".repeat(first.len());
@@ -232,75 +232,24 @@ pub(crate) fn format_table(table: &EvidenceTable) -> String {
 mod tests {
     use super::*;
 
-    const HOLDS: bool = true;
-    const FAILS: bool = false;
-
-    fn claim(name: &str, measured: Option<f64>, holds: bool) -> CheckedClaim {
-        CheckedClaim {
-            name: name.into(),
-            statement: None,
-            variant: "immediate".into(),
-            predicted: 210.0,
-            measured,
-            unit: "tries".into(),
-            tolerance: 31.5,
-            holds,
-            rationale: String::new(),
-        }
-    }
-
-    #[test]
-    fn claims_fit_terminal_and_mark_failures() {
-        let file = crate::lessons::find_lesson("retry-storm").unwrap();
-        let long = "a claim whose name is so long that it does not fit into its column at all";
-        // Each claim predicts 210 tries, with a tolerance of 31.5.
-        let all = [
-            claim("queue", Some(209.6), HOLDS),
-            claim(long, Some(1.234), FAILS),
-            claim("never seen", None, FAILS),
-        ];
-
-        let text = format_claims(&file, &all, TerminalStyle::PLAIN);
-        for expected in [
-            "210 tries    210 tries   31.5 tries  yes",
-            "1.23 tries   31.5 tries  NO",
-            "none",
-            "1 of 3 claims hold",
-        ] {
-            assert!(text.contains(expected), "{expected} in:\n{text}");
-        }
-        for line in text.lines() {
-            assert!(line.len() <= LINE_WIDTH, "{text}");
-            assert_eq!(line, line.trim_end(), "{text}");
-        }
-    }
-
     #[test]
     fn statement_is_shown_as_yes_or_no() {
         let boolean = CheckedClaim {
-            predicted: 0.0,
+            name: String::new(),
             statement: Some("split-brain".into()),
-            ..claim("", Some(1.0), FAILS)
+            variant: "immediate".into(),
+            predicted: 0.0,
+            measured: Some(1.0),
+            unit: "tries".into(),
+            tolerance: 31.5,
+            holds: false,
+            rationale: String::new(),
         };
         let line = format_claim(&boolean, TerminalStyle::PLAIN);
         assert_eq!(
             line.split_whitespace().collect::<Vec<_>>(),
             ["split-brain", "no", "yes", "NO"],
             "{line}"
-        );
-    }
-
-    #[test]
-    fn diagram_follows_the_parameters() {
-        let model = crate::lessons::find_lesson("split-brain").unwrap().model;
-        let diagrams = model
-            .with_parameters(&"east = 2\nwest = 3".parse().unwrap())
-            .unwrap()
-            .diagrams();
-        let text = format_diagram(&diagrams[0]);
-        assert!(
-            text.ends_with("n4 the standby of dual-primary:\n  west [n1 n2 n3] --- link down --- east [n4 n5]"),
-            "{text}"
         );
     }
 

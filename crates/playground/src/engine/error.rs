@@ -7,7 +7,7 @@ use schism_core::scenario::{ScenarioError, built_in_sources};
 
 /// An error that the page shows to the user.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum EngineError {
+pub enum EngineError {
     #[error("invalid request: {0}")]
     MalformedRequest(serde_json::Error),
     #[error("this engine has only the two stores; use the complete `schism` executable")]

@@ -8,10 +8,10 @@
 //! * `error`: the reasons why a request is refused.
 
 mod error;
-pub(crate) mod run_config;
+mod run_config;
 mod site_edit;
 
-pub use run_config::JsonSeed;
+pub use run_config::{JsonSeed, MAX_REQUEST_BYTES};
 
 use error::EngineError;
 use run_config::{PlaygroundRunConfig, generate_for_raft};
@@ -55,9 +55,9 @@ pub trait Extension: Sync {
 }
 
 /// A request to the playground engine.
-pub(crate) struct EngineRequest {
+pub struct EngineRequest {
     /// The request as it was received.
-    pub json: String,
+    pub(crate) json: String,
     kind: RequestKind,
 }
 
@@ -91,7 +91,7 @@ impl EngineRequest {
     ///
     /// # Errors
     /// Returns an error if the request is malformed.
-    pub(crate) fn parse(json: String) -> Result<EngineRequest, EngineError> {
+    pub fn parse(json: String) -> Result<EngineRequest, EngineError> {
         let kind = serde_json::from_str(&json).map_err(EngineError::MalformedRequest)?;
         Ok(EngineRequest { json, kind })
     }
@@ -252,7 +252,7 @@ impl Engine {
 
     /// Handles a parsed request. Calls `should_continue` before each simulation step. If that call returns `false`,
     /// stops and returns an error response.
-    pub(crate) fn handle_cancellable(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
+    pub fn handle_cancellable(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
         self.dispatch(request, should_continue)
             .unwrap_or_else(|error| error_response(&error.to_string()))
     }
@@ -400,4 +400,26 @@ fn compare_command(scenario_arg: &str, scenario: &RunInput, systems: &[System], 
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
+    #[test]
+    fn page_hard_codes_no_fault_kind() {
+        let page = [
+            include_str!("../../page/run_config.mjs"),
+            include_str!("../../page/main.mjs"),
+            include_str!("../../page/fault_diagram.mjs"),
+        ];
+        // The exceptions are also the names of two fields and of two buttons.
+        for name in FaultKind::NAMES
+            .iter()
+            .filter(|name| !["command", "messages", "reset", "stop"].contains(name))
+        {
+            assert!(
+                page.iter().all(|module| !module.contains(&format!("\"{name}\""))),
+                "the page hard-codes {name}"
+            );
+        }
+    }
+}

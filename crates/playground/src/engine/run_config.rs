@@ -40,7 +40,7 @@ mod limits {
 
 /// The maximum size of a request, in bytes. The largest request holds a recording with the maximum number of
 /// operations, faults and message faults, and a long description.
-pub(crate) const MAX_REQUEST_BYTES: usize =
+pub const MAX_REQUEST_BYTES: usize =
     64 * (limits::MAX_OPERATIONS as usize + limits::MAX_MESSAGE_FAULTS) + 512 * limits::MAX_FAULTS + (64 << 10);
 
 const EDITED_SUFFIX: &str = "-changed";

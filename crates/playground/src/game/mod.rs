@@ -7,22 +7,20 @@
 //! * [`sale_round`]: the state of one sale.
 //! * [`purchase_ledger`]: the outcome of each purchase and the final owner of each seat.
 //! * [`round_runner`]: runs and replays a round.
-//! * [`server_states`]: the servers' roles and sales during a round.
-//! * [`teacher_api`]: the projected page, served only to the local machine.
-//! * [`teacher_view`] and [`customer_view`]: the data that the projector and a phone show.
+//! * `server_states`: the servers' roles and sales during a round.
+//! * `teacher_api`: the projected page, served only to the local machine.
+//! * `teacher_view` and `customer_view`: the data that the projector and a phone show.
 
 #![allow(clippy::disallowed_methods, reason = "the game runs in real time")]
 
 pub(crate) mod customer_view;
-pub(crate) mod players;
-pub(crate) mod purchase_ledger;
-pub(crate) mod round_runner;
-pub(crate) mod sale_round;
+pub mod players;
+pub mod purchase_ledger;
+pub mod round_runner;
+pub mod sale_round;
 pub(crate) mod server_states;
 pub(crate) mod teacher_api;
 pub(crate) mod teacher_view;
-#[cfg(test)]
-mod tests;
 
 use crate::class::roster::StudentId;
 use players::Players;
@@ -35,13 +33,16 @@ use std::time::Duration;
 /// A system that can sell the seats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Store {
+pub enum Store {
+    /// Two primaries that replicate to each other.
     DualPrimary,
+    /// The Raft store.
     Raft,
 }
 
 impl Store {
-    fn system(self) -> System {
+    /// Returns the system that implements this store.
+    pub fn system(self) -> System {
         match self {
             Store::DualPrimary => schism_kv::DUAL_PRIMARY,
             Store::Raft => schism_kv::RAFT,
@@ -75,24 +76,24 @@ pub(crate) enum RoundPhase {
 }
 
 /// The state of a classroom game.
-pub(crate) struct GameState {
+pub struct GameState {
     /// The current players.
     pub players: Players,
     /// The phase of the latest round.
-    pub phase: RoundPhase,
+    pub(crate) phase: RoundPhase,
     /// The latest round.
     pub round: Option<Round>,
     /// The finished runs of the latest round: the live sale, and then its replay.
-    pub runs: Arc<Vec<CompletedRun>>,
+    pub(crate) runs: Arc<Vec<CompletedRun>>,
     /// The number of rounds started.
     pub rounds_started: u64,
     /// The duration of a round.
-    pub length: Duration,
+    pub(crate) length: Duration,
 }
 
 impl GameState {
     /// Creates a game without players, whose sales last for `length`.
-    pub(crate) fn new(length: Duration) -> GameState {
+    pub fn new(length: Duration) -> GameState {
         GameState {
             players: Players::default(),
             phase: RoundPhase::Joining,

@@ -7,9 +7,10 @@ use std::time::Instant;
 /// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
 pub(crate) const MAX_PLAYERS: usize = 100;
 
-/// The indexes of the two sites.
-pub(crate) const WEST: usize = 0;
-pub(crate) const EAST: usize = 1;
+/// The index of the western site.
+pub const WEST: usize = 0;
+/// The index of the eastern site.
+pub const EAST: usize = 1;
 
 /// The key, name and side of each player at the teacher's keyboard. The west is on the left, as on the screen.
 const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [
@@ -44,15 +45,15 @@ const BOT_NAMES: [&str; 20] = [
 
 /// A participant in the game.
 #[derive(Debug, Clone)]
-pub(crate) struct Player {
+pub struct Player {
     /// An ID that is unique within the game.
     pub id: u32,
     /// A name that is unique among the current players.
-    pub name: String,
+    pub(crate) name: String,
     /// The index of the site at which the player buys.
-    pub side: usize,
+    pub(crate) side: usize,
     /// The source of the player's input.
-    pub input: PlayerInput,
+    pub(crate) input: PlayerInput,
 }
 
 /// The source of a player's input.
@@ -68,7 +69,7 @@ pub(crate) enum PlayerInput {
 
 /// The players of a game.
 #[derive(Default)]
-pub(crate) struct Players {
+pub struct Players {
     players: Vec<Player>,
     last_id: u32,
 }
@@ -117,7 +118,7 @@ impl Players {
     }
 
     /// Adds the keyboard players, or removes them if they are present.
-    pub(crate) fn toggle_keyboard(&mut self) {
+    pub fn toggle_keyboard(&mut self) {
         let before = self.players.len();
         self.players
             .retain(|player| !matches!(player.input, PlayerInput::Key(_)));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// The outcome of a purchase, as seen by the customer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PurchaseOutcome {
+pub enum PurchaseOutcome {
     /// The request is in flight.
     Pending,
     /// The customer received a receipt.
@@ -18,10 +18,12 @@ pub(crate) enum PurchaseOutcome {
     Unknown,
 }
 
-/// A client's request for a seat. Both are indexes.
+/// A client's request for a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SeatRequest {
+pub struct SeatRequest {
+    /// The index of the seat.
     pub seat: u32,
+    /// The index of the client.
     pub client: u32,
 }
 
@@ -35,11 +37,11 @@ impl SeatRequest {
 }
 
 /// Purchase outcomes, ordered by seat.
-pub(crate) type PurchaseOutcomes = BTreeMap<SeatRequest, PurchaseOutcome>;
+pub type PurchaseOutcomes = BTreeMap<SeatRequest, PurchaseOutcome>;
 
 /// The results of a finished sale.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PurchaseLedger {
+pub struct PurchaseLedger {
     /// The outcome that each customer saw.
     pub outcomes: PurchaseOutcomes,
     /// The owner of each seat, according to the servers.
@@ -108,7 +110,7 @@ fn final_owners(run: &CompletedRun) -> Vec<Option<u32>> {
 impl PurchaseLedger {
     /// Builds the ledger of `run`. A purchase is never sent if its client was still waiting for an earlier response.
     /// The outcome of such a purchase is recorded as unknown.
-    pub(crate) fn from_run(run: &CompletedRun) -> PurchaseLedger {
+    pub fn from_run(run: &CompletedRun) -> PurchaseLedger {
         PurchaseLedger {
             outcomes: customer_outcomes(run),
             owners: final_owners(run),
@@ -125,7 +127,7 @@ pub(crate) fn seats_with_receipt(outcomes: &PurchaseOutcomes, client: u32) -> im
 }
 
 /// Returns the clients that hold a receipt for `seat`.
-pub(crate) fn receipt_holders(outcomes: &PurchaseOutcomes, seat: u32) -> impl Iterator<Item = u32> + '_ {
+pub fn receipt_holders(outcomes: &PurchaseOutcomes, seat: u32) -> impl Iterator<Item = u32> + '_ {
     clients_with_outcome(outcomes, seat, |outcome| outcome == PurchaseOutcome::Confirmed)
 }
 
@@ -139,34 +141,4 @@ pub(crate) fn clients_with_outcome(
     for_seat
         .filter(move |(_, outcome)| predicate(**outcome))
         .map(|(request, _)| request.client)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use schism_core::run::{RunOptions, run};
-    use schism_core::scenario::find_built_in;
-    use schism_kv::{DUAL_PRIMARY, RAFT};
-
-    #[test]
-    fn only_dual_primary_loses_confirmed_purchases() {
-        let scenario = find_built_in("seat-14c").unwrap().prefer_fast();
-        let ledger = |system| PurchaseLedger::from_run(&run(&scenario, system, 0, &RunOptions::default()).unwrap());
-        let count_lost = |ledger: &PurchaseLedger| {
-            let seats = (0..).zip(&ledger.owners);
-            seats
-                .filter(|(seat, owner)| receipt_holders(&ledger.outcomes, *seat).any(|holder| Some(holder) != **owner))
-                .count()
-        };
-
-        let dual_primary = ledger(DUAL_PRIMARY);
-        let raft = ledger(RAFT);
-
-        assert!(count_lost(&dual_primary) > 0);
-        assert_eq!(count_lost(&raft), 0);
-        for ledger in [dual_primary, raft] {
-            assert_eq!(ledger.outcomes.len(), 4, "four customers try to buy three seats");
-            assert_eq!(ledger.owners.iter().flatten().count(), 3, "{:?}", ledger.owners);
-        }
-    }
 }

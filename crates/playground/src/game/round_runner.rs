@@ -43,7 +43,10 @@ pub(crate) fn start_round(shared: &Arc<SharedClass>, store: Store) -> Result<(),
 }
 
 /// Creates the next round, and returns its scenario and seed.
-pub(super) fn open_sale(game: &mut GameState, store: Store) -> Result<(Scenario, u64), StartError> {
+///
+/// # Errors
+/// Returns an error if a round is in progress or a site has no players.
+pub fn open_sale(game: &mut GameState, store: Store) -> Result<(Scenario, u64), StartError> {
     if game.phase != RoundPhase::Joining {
         return Err(StartError::InProgress);
     }
@@ -140,7 +143,7 @@ struct LiveInput {
 
 /// The connection between a round and its simulation. It does not depend on real time.
 #[derive(Default)]
-pub(super) struct RoundDriver {
+pub struct RoundDriver {
     /// The ID of the active fault for each broken component.
     active_faults: BTreeMap<BreakableComponent, u32>,
     events: EventReader,
@@ -148,7 +151,7 @@ pub(super) struct RoundDriver {
 
 /// The result of advancing a round.
 #[derive(Default)]
-pub(super) struct RoundProgress {
+pub struct RoundProgress {
     /// The new orders, as `(client, seat)`.
     pub orders: Vec<(u32, Key)>,
     has_display_changed: bool,
@@ -186,12 +189,7 @@ impl InteractiveCustomers for LiveInput {
 
 impl RoundDriver {
     /// Advances the current round, if any, to `now`, applies the teacher's faults, and polls the servers if that is due.
-    pub(super) fn advance_round(
-        &mut self,
-        game: &mut GameState,
-        now: ScenarioTime,
-        sim_state: &SimState,
-    ) -> RoundProgress {
+    pub fn advance_round(&mut self, game: &mut GameState, now: ScenarioTime, sim_state: &SimState) -> RoundProgress {
         let Some(round) = &mut game.round else {
             return RoundProgress::default();
         };

@@ -27,16 +27,21 @@ const SNAPSHOT_ENTRIES: u64 = 100_000;
 
 /// The reason why a round cannot start, as shown to the teacher.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StartError {
+pub enum StartError {
+    /// The previous round has not been discarded.
     #[error("A round is already in progress.")]
     InProgress,
+    /// A site has no customers.
     #[error("There are no players in the {site} yet. Wait for players to join, or add bots.")]
-    NoPlayers { site: String },
+    NoPlayers {
+        /// The name of the site.
+        site: String,
+    },
 }
 
 /// A component that the teacher can break.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum BreakableComponent {
+pub enum BreakableComponent {
     /// The link between the data centres.
     Cable,
     /// The server with this name.
@@ -58,32 +63,32 @@ pub(crate) enum FaultSeverity {
 }
 
 /// A sale, in progress or finished.
-pub(crate) struct Round {
+pub struct Round {
     /// The store of the live sale.
-    pub store: Store,
+    pub(crate) store: Store,
     /// The scenario being run.
-    pub scenario: Scenario,
+    pub(crate) scenario: Scenario,
     /// The number of the round within the game, also used as the seed.
-    pub number: u64,
+    pub(crate) number: u64,
     /// The players, indexed by client.
     pub customers: Vec<Player>,
     /// The current status of each server.
     pub servers: Vec<Server>,
     /// The components that the teacher has currently broken.
-    pub broken: BTreeSet<BreakableComponent>,
+    pub(crate) broken: BTreeSet<BreakableComponent>,
     /// The highest severity reached so far.
-    pub max_severity: FaultSeverity,
+    pub(crate) max_severity: FaultSeverity,
     /// The outcome of each purchase.
-    pub outcomes: PurchaseOutcomes,
+    pub(crate) outcomes: PurchaseOutcomes,
     /// The ledgers of the finished runs: the live sale, and then its replay.
-    pub ledgers: Vec<PurchaseLedger>,
+    pub(crate) ledgers: Vec<PurchaseLedger>,
     /// Whether the sale has ended.
-    pub is_closed: bool,
+    pub(crate) is_closed: bool,
     /// The current simulated time.
     now: ScenarioTime,
     toggles: u32,
     /// The purchases that have been passed to the run, by their operation ID.
-    pub orders: BTreeMap<u64, SeatRequest>,
+    pub(crate) orders: BTreeMap<u64, SeatRequest>,
     /// The purchases that have not been passed to the run yet.
     pending_orders: Vec<SeatRequest>,
 }
@@ -235,7 +240,7 @@ impl Round {
     }
 
     /// Requests the seat on sale for `player`. A player can have one pending request, and can request each seat once.
-    pub(crate) fn buy_current_seat(&mut self, player: u32) {
+    pub fn buy_current_seat(&mut self, player: u32) {
         let Some(seat) = self.seat_on_sale() else { return };
         let Some(client) = self.client_index(player) else {
             return;
@@ -250,7 +255,7 @@ impl Round {
     }
 
     /// Breaks `component`, or repairs it if it is broken.
-    pub(crate) fn toggle(&mut self, component: BreakableComponent) {
+    pub fn toggle(&mut self, component: BreakableComponent) {
         let exists = match &component {
             BreakableComponent::Cable => true,
             BreakableComponent::Server(name) => self.servers.iter().any(|server| server.name == *name),
@@ -322,7 +327,7 @@ impl Round {
     }
 
     /// Records the outcome of a completed purchase.
-    pub(crate) fn record_outcome(&mut self, operation: &Operation) {
+    pub fn record_outcome(&mut self, operation: &Operation) {
         let buyer = |purchase: u64| self.orders.get(&purchase).map(|order| order.client);
         let outcome = PurchaseOutcome::from_operation(operation, buyer);
         self.outcomes.insert(SeatRequest::from_operation(operation), outcome);
@@ -362,5 +367,40 @@ impl Round {
                 self.buy_current_seat(player.id);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::game::GameState;
+
+    /// The explanation shown after a round depends on the worst fault, even if it was repaired.
+    #[test]
+    fn round_tracks_highest_fault_severity() {
+        let mut game = GameState::new(Duration::from_secs(6));
+        game.players.toggle_bots();
+        let severity = |components: &[&str]| {
+            let mut round = Round::new(&game.players, Store::Raft, 1, game.length).unwrap();
+            for component in components {
+                match *component {
+                    "cable" => round.toggle(BreakableComponent::Cable),
+                    server => round.toggle(BreakableComponent::Server(server.to_owned())),
+                }
+            }
+            round.max_severity
+        };
+
+        // The cable connects n1 and n2 to the other three servers. A component that is listed twice is broken and then
+        // repaired.
+        assert_eq!(severity(&[]), FaultSeverity::None);
+        assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
+        assert_eq!(severity(&["cable", "cable", "n3"]), FaultSeverity::Partitioned);
+        assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
+        assert_eq!(
+            severity(&["cable", "n3"]),
+            FaultSeverity::NoMajority,
+            "two on each side"
+        );
     }
 }

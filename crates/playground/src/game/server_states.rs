@@ -15,14 +15,14 @@ pub(crate) struct StoredSale {
 }
 
 /// A server of the simulated store.
-pub(crate) struct Server {
-    pub host: HostId,
-    pub name: String,
+pub struct Server {
+    pub(crate) host: HostId,
+    pub(crate) name: String,
     /// The index of the server's site.
     pub side: usize,
     pub node: NodeState,
     /// The sale of each seat.
-    pub sales: BTreeMap<u32, StoredSale>,
+    pub(crate) sales: BTreeMap<u32, StoredSale>,
     /// The last sale that was removed from the log or overwritten.
     pub last_deleted: Option<SeatRequest>,
 }
@@ -43,7 +43,7 @@ impl Server {
         sale.index.is_none_or(|index| index <= self.node.commit_index)
     }
 
-    pub(crate) fn stores(&self, request: SeatRequest) -> bool {
+    pub fn stores(&self, request: SeatRequest) -> bool {
         self.sales
             .get(&request.seat)
             .is_some_and(|sale| sale.request == request)

@@ -2,8 +2,7 @@
 
 use super::{BodyError, acquire, json_error_response, read_json_body, text_response};
 use crate::complete_executable::{BackgroundBuild, BuildFn, BuildState, forward};
-use crate::engine::run_config::MAX_REQUEST_BYTES;
-use crate::engine::{Engine, EngineRequest, error_response};
+use crate::engine::{Engine, EngineRequest, MAX_REQUEST_BYTES, error_response};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -17,8 +16,9 @@ use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 /// The number of requests that may be queued per job.
-pub(super) const QUEUED_PER_JOB: usize = 4;
-pub(super) const MAX_CONCURRENT_LARGE_READS: usize = 4;
+pub const QUEUED_PER_JOB: usize = 4;
+/// The maximum number of large request bodies that are read at a time.
+pub const MAX_CONCURRENT_LARGE_READS: usize = 4;
 /// The maximum number of concurrent requests that need no simulation.
 const MAX_CONCURRENT_CHEAP_REQUESTS: usize = 2;
 /// The maximum time spent computing a response.
@@ -26,13 +26,14 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The engine of this process, and the executable that answers the requests that the engine cannot handle.
 #[derive(Clone)]
-pub(crate) struct Backend {
+pub struct Backend {
     engine: Engine,
     complete: Arc<BackgroundBuild>,
 }
 
 impl Backend {
-    pub(crate) fn new(engine: Engine, build_complete: BuildFn) -> Backend {
+    /// Creates a backend that calls `build_complete` when a local client first needs more than `engine` has.
+    pub fn new(engine: Engine, build_complete: BuildFn) -> Backend {
         let complete = Arc::new(BackgroundBuild::new(build_complete));
         Backend { engine, complete }
     }
@@ -90,7 +91,8 @@ impl NoAnswer {
 }
 
 /// The semaphores that limit concurrent requests.
-pub(super) struct RequestQueue {
+pub struct RequestQueue {
+    /// Permits for requests that are running.
     pub running: Arc<Semaphore>,
     /// Permits for requests that are running or queued.
     pub admitted: Arc<Semaphore>,
@@ -100,7 +102,8 @@ pub(super) struct RequestQueue {
 }
 
 impl RequestQueue {
-    pub(super) fn new(jobs: usize) -> Arc<RequestQueue> {
+    /// Creates a queue for up to `jobs` concurrent runs.
+    pub fn new(jobs: usize) -> Arc<RequestQueue> {
         let permits = |number| Arc::new(Semaphore::new(number));
         let running = permits(jobs);
         let admitted = permits(jobs * (1 + QUEUED_PER_JOB));

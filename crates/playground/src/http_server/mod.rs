@@ -4,9 +4,9 @@
 //! rebinding. Requiring JSON prevents cross-site form submissions.
 //! During a class, the phones' server can also serve the playground, under the join code.
 //!
-//! The size of a run (see [`run_config`](crate::engine::run_config)) and the number of concurrent runs are limited. When all
-//! workers are busy, the server queues a few runs and rejects the rest. Requests that need no run bypass the queue. If
-//! a client disconnects, its run is cancelled at the next simulation step.
+//! The engine limits the size of a run, and the server the number of concurrent runs. When all workers are busy, the
+//! server queues a few runs and rejects the rest. Requests that need no run bypass the queue. If a client disconnects,
+//! its run is cancelled at the next simulation step.
 //!
 //! The server also limits the number of connections, the size of headers and bodies, and the time taken to read them.
 //! Each connection carries one request.
@@ -14,7 +14,7 @@
 mod engine_endpoint;
 mod static_files;
 
-pub(crate) use engine_endpoint::Backend;
+pub use engine_endpoint::{Backend, MAX_CONCURRENT_LARGE_READS, QUEUED_PER_JOB, RequestQueue};
 
 use crate::engine::error_response;
 use axum::Router;
@@ -24,7 +24,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use engine_endpoint::{Audience, EngineEndpoint, RequestQueue, handle_post};
+use engine_endpoint::{Audience, EngineEndpoint, handle_post};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -73,19 +73,19 @@ async fn acquire(semaphore: &Arc<Semaphore>) -> OwnedSemaphorePermit {
         .expect("the semaphore is never closed")
 }
 
-/// Serves the playground and the routes in `extra_routes` to local clients, with up to `jobs` concurrent runs. Never
+/// Serves the playground and the routes in `extra_routes` to local clients, within the limits of `queue`. Never
 /// returns. Copied links point to `site_url`, or to this server if it is empty.
-pub(crate) async fn serve(
+pub async fn serve(
     listener: TcpListener,
     backend: Backend,
-    jobs: usize,
+    queue: Arc<RequestQueue>,
     site_url: &str,
     extra_routes: Router,
 ) -> Infallible {
     let endpoint = EngineEndpoint {
         backend,
         audience: Audience::Local,
-        queue: RequestQueue::new(jobs),
+        queue,
     };
     let router = router(endpoint, "", site_url, extra_routes);
     serve_with_limits(
@@ -98,7 +98,7 @@ pub(crate) async fn serve(
 
 /// Returns the playground's routes under the secret path `prefix`, for clients on the room's network. They share one
 /// worker and have their own queue, so that they cannot keep the teacher's runs waiting.
-pub(crate) fn student_router(backend: Backend, prefix: &str) -> Router {
+pub fn student_router(backend: Backend, prefix: &str) -> Router {
     let endpoint = EngineEndpoint {
         backend,
         audience: Audience::Students,

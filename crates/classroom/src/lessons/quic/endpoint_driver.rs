@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 /// A QUIC endpoint: one socket and all of its connections. It lives until its process exits.
 #[derive(Clone)]
-pub(crate) struct QuicEndpoint(Rc<SharedEndpoint>);
+pub struct QuicEndpoint(Rc<SharedEndpoint>);
 
 struct SharedEndpoint {
     socket: DatagramSocket,
@@ -131,7 +131,7 @@ impl QuicEndpoint {
     }
 
     /// Accepts the next incoming connection, whose handshake has not completed yet.
-    pub(crate) async fn accept(&self) -> QuicConnection {
+    pub async fn accept(&self) -> QuicConnection {
         let connection_state = poll_fn(|context| {
             let mut state = self.0.state.borrow_mut();
             if let Some(connection_state) = state.incoming.pop_front() {
@@ -339,7 +339,7 @@ impl ConnectionState {
 
 /// A cloneable handle to one end of a QUIC connection.
 #[derive(Clone)]
-pub(crate) struct QuicConnection {
+pub struct QuicConnection {
     shared: Rc<SharedEndpoint>,
     state: Rc<RefCell<ConnectionState>>,
 }
@@ -349,7 +349,7 @@ impl QuicConnection {
     ///
     /// # Errors
     /// Returns an error if the handshake fails.
-    pub(crate) async fn established(&self) -> Result<(), ConnectionError> {
+    pub async fn established(&self) -> Result<(), ConnectionError> {
         poll_fn(|context| {
             let is_established = self.state.borrow().is_established;
             self.poll(context, Interest::Established, |_| is_established.then_some(()))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 /// The sending half of a stream.
-pub(crate) struct SendHalf<B: Buf> {
+pub struct SendHalf<B: Buf> {
     connection: QuicConnection,
     id: StreamId,
     /// The data that has not been written to the stream yet.
@@ -17,14 +17,14 @@ pub(crate) struct SendHalf<B: Buf> {
 }
 
 /// The receiving half of a stream.
-pub(crate) struct RecvHalf {
+pub struct RecvHalf {
     connection: QuicConnection,
     id: StreamId,
     has_ended: bool,
 }
 
 /// A bidirectional stream.
-pub(crate) struct DuplexStream<B: Buf> {
+pub struct DuplexStream<B: Buf> {
     send: SendHalf<B>,
     recv: RecvHalf,
 }

@@ -30,7 +30,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
 /// The server name in the certificate.
-pub(crate) const SERVER_NAME: &str = "shop.example";
+pub const SERVER_NAME: &str = "shop.example";
 /// The Unix time at which every run starts. It is within the certificate's validity period.
 const START_TIME: Duration = Duration::from_secs(1_700_000_000);
 /// The lifetime of a ticket, in seconds. This is the maximum that TLS 1.3 allows (RFC 8446, section 4.6.1).
@@ -92,14 +92,14 @@ static CERTIFICATE_AND_KEY: LazyLock<(CertificateDer<'static>, PrivateKey)> = La
 
 /// A session ticket key. Servers that share one can resume each other's sessions.
 #[derive(Debug)]
-pub(crate) struct TicketKey {
+pub struct TicketKey {
     key: [u8; 16],
     issued: AtomicU64,
 }
 
 impl TicketKey {
     /// Creates a ticket key from the given key material.
-    pub(crate) fn new(key: u128) -> Arc<TicketKey> {
+    pub fn new(key: u128) -> Arc<TicketKey> {
         Arc::new(TicketKey {
             key: key.to_le_bytes(),
             issued: AtomicU64::new(0),
@@ -136,7 +136,10 @@ impl ProducesTickets for TicketKey {
 }
 
 /// Returns a server configuration that resumes sessions if `tickets` is given. The caller may set `alpn_protocols`.
-pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
+///
+/// # Panics
+/// Panics if the cryptography provider lacks TLS 1.3.
+pub fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     let (certificate, key) = &*CERTIFICATE_AND_KEY;
     let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
 
@@ -177,15 +180,18 @@ pub(crate) fn client_config() -> ClientConfig {
     config
 }
 
-/// Like [`client_config`], but caches one session for resumption.
-pub(crate) fn resuming_client_config() -> ClientConfig {
+/// Returns a client configuration that trusts the certificate and caches one session for resumption.
+pub fn resuming_client_config() -> ClientConfig {
     let mut config = client_config();
     config.resumption = Resumption::in_memory_sessions(1);
     config
 }
 
 /// Returns the server name that clients connect to.
-pub(crate) fn server_name() -> ServerName<'static> {
+///
+/// # Panics
+/// Panics if [`SERVER_NAME`] is not a valid DNS name.
+pub fn server_name() -> ServerName<'static> {
     ServerName::try_from(SERVER_NAME).expect("the server name is a valid DNS name")
 }
 
@@ -196,7 +202,7 @@ pub(crate) fn server_name() -> ServerName<'static> {
 ///
 /// # Errors
 /// Returns an error if the connection closes first or the client violates the protocol.
-pub(crate) async fn accept<S, F>(
+pub async fn accept<S, F>(
     stream: &mut S,
     config: Arc<ServerConfig>,
     work: impl FnOnce(HandshakeKind) -> F,
@@ -237,7 +243,7 @@ where
 ///
 /// # Errors
 /// Returns an error if the connection is closed.
-pub(crate) async fn send<S>(stream: &mut S, connection: &mut ServerConnection, bytes: &[u8]) -> io::Result<()>
+pub async fn send<S>(stream: &mut S, connection: &mut ServerConnection, bytes: &[u8]) -> io::Result<()>
 where
     S: AsyncWrite + Unpin,
 {
@@ -251,13 +257,13 @@ where
 
 /// The traffic of a handshake, as observed on the wire at the client.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct HandshakeTraffic {
+pub struct HandshakeTraffic {
     /// The number of bytes sent.
     pub bytes_sent: u64,
     /// The number of bytes received.
     pub bytes_received: u64,
     /// The first bytes received, which contain the plaintext `ServerHello`.
-    hello: Vec<u8>,
+    pub hello: Vec<u8>,
 }
 
 /// The content type of a handshake record (RFC 8446, section 5.1).
@@ -298,7 +304,7 @@ impl HandshakeTraffic {
     }
 
     /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
-    pub(crate) fn is_resumed(&self) -> Option<bool> {
+    pub fn is_resumed(&self) -> Option<bool> {
         let extensions = self.extensions_range()?;
 
         // Each extension starts with its type (2 bytes) and its length (2).
@@ -317,7 +323,7 @@ impl HandshakeTraffic {
 }
 
 /// A stream wrapper that records the traffic that passes through it.
-pub(crate) struct TappedStream<S> {
+pub struct TappedStream<S> {
     stream: S,
     /// The traffic recorded so far.
     pub traffic: HandshakeTraffic,
@@ -325,7 +331,7 @@ pub(crate) struct TappedStream<S> {
 
 impl<S> TappedStream<S> {
     /// Wraps a stream.
-    pub(crate) fn new(stream: S) -> TappedStream<S> {
+    pub fn new(stream: S) -> TappedStream<S> {
         TappedStream {
             stream,
             traffic: HandshakeTraffic::default(),
@@ -365,168 +371,5 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
-    use super::*;
-    use schism_core::host::Host;
-    use schism_core::network::stream::Stream;
-    use schism_core::trace::digest::Digest;
-    use std::cell::Cell;
-    use tokio_rustls::TlsConnector;
-
-    #[derive(Debug, Clone)]
-    struct Handshake {
-        traffic: HandshakeTraffic,
-        /// The kind according to rustls.
-        kind: Option<HandshakeKind>,
-        /// The data that the client received.
-        response: Vec<u8>,
-    }
-
-    async fn welcome(mut stream: Stream, config: Arc<ServerConfig>) {
-        let reported = Cell::new(None);
-        let work = |kind| {
-            reported.set(Some(kind));
-            std::future::ready(())
-        };
-
-        let mut connection = accept(&mut stream, config, work).await.unwrap();
-        assert_eq!(
-            reported.get(),
-            connection.handshake_kind(),
-            "`work` must receive the kind of handshake"
-        );
-
-        send(&mut stream, &mut connection, b"welcome").await.unwrap();
-    }
-
-    async fn server(host: Host, key: Option<u128>) {
-        let config = Arc::new(server_config(key.map(TicketKey::new)));
-        let listener = host.listen(443).unwrap();
-        loop {
-            let stream = listener.accept().await;
-            host.spawn(welcome(stream, config.clone()));
-        }
-    }
-
-    /// Connects to the two servers in turn, and logs each handshake.
-    async fn client(host: Host, connections: usize, log: SharedValue<Vec<Handshake>>) {
-        let connector = TlsConnector::from(Arc::new(resuming_client_config()));
-        for number in 0..connections {
-            let stream = host.connect(&format!("server-{}", number % 2), 443).await.unwrap();
-            let mut stream = connector
-                .connect(server_name(), TappedStream::new(stream))
-                .await
-                .unwrap();
-            let mut response = vec![0; b"welcome".len()];
-            stream.read_exact(&mut response).await.unwrap();
-
-            let (tapped, connection) = stream.into_inner();
-            let handshake = Handshake {
-                traffic: tapped.traffic,
-                kind: connection.handshake_kind(),
-                response,
-            };
-            log.with(|log| log.push(handshake));
-        }
-        std::future::pending().await
-    }
-
-    /// Connects one client repeatedly, alternating between two servers with the given ticket keys.
-    fn run_handshakes(seed: u64, keys: [Option<u128>; 2], connections: usize) -> (Digest, Vec<Handshake>) {
-        let log = SharedValue::new(Vec::new());
-        let client_log = log.clone();
-
-        let timing = Timing {
-            tick: Duration::from_millis(1),
-            duration: Duration::from_secs(5),
-            latency: Duration::from_millis(5),
-        };
-        let mut sim = SimulationBuilder::new(seed, timing);
-        for (number, key) in keys.into_iter().enumerate() {
-            sim = sim.with_host(&format!("server-{number}"), move |host| server(host, key));
-        }
-        sim = sim.with_host("client", move |host| client(host, connections, client_log.clone()));
-
-        let output = sim.run().unwrap();
-        (output.trace_digest, log.take())
-    }
-
-    /// Connects one client four times, alternating between two servers with the given ticket keys. Asserts which
-    /// handshakes are `resumed`, and returns all of them.
-    fn assert_resumptions(keys: [Option<u128>; 2], resumed: [bool; 4]) -> Vec<Handshake> {
-        let seed = 3;
-        let (_, handshakes) = run_handshakes(seed, keys, resumed.len());
-
-        let observed: Vec<_> = handshakes
-            .iter()
-            .map(|handshake| handshake.traffic.is_resumed())
-            .collect();
-        assert_eq!(observed, resumed.map(Some), "{keys:?}");
-
-        for Handshake {
-            traffic,
-            kind,
-            response,
-        } in &handshakes
-        {
-            assert_eq!(
-                *kind == Some(HandshakeKind::Resumed),
-                traffic.is_resumed() == Some(true),
-                "the observed kind must match rustls"
-            );
-            assert_eq!(response, b"welcome");
-        }
-        handshakes
-    }
-
-    #[test]
-    fn session_resumes_with_a_shared_ticket_key() {
-        let shared_key = [Some(1), Some(1)];
-        let handshakes = assert_resumptions(shared_key, [false, true, true, true]);
-
-        // A resumed handshake omits the certificate and the signature.
-        let full_bytes = handshakes[0].traffic.bytes_received;
-        let resumed_bytes = handshakes[1].traffic.bytes_received;
-        assert!(resumed_bytes + 300 < full_bytes, "{handshakes:?}");
-    }
-
-    #[test]
-    fn session_resumes_only_with_a_matching_ticket_key() {
-        // Neither server can decrypt the other's tickets.
-        let different_keys = [Some(1), Some(2)];
-        assert_resumptions(different_keys, [false; 4]);
-
-        let no_tickets = [None, None];
-        assert_resumptions(no_tickets, [false; 4]);
-    }
-
-    #[test]
-    fn handshake_is_deterministic() {
-        let keys = [Some(1), Some(1)];
-        let (first, _) = run_handshakes(3, keys, 4);
-        let (same_seed, _) = run_handshakes(3, keys, 4);
-        let (other_seed, _) = run_handshakes(4, keys, 4);
-
-        assert_eq!(first, same_seed);
-        assert_ne!(first, other_seed, "random bytes must depend on the seed");
-    }
-
-    #[test]
-    fn truncated_server_hello_is_inconclusive() {
-        let (_, handshakes) = run_handshakes(3, [Some(1), Some(1)], 1);
-        let complete = handshakes[0].traffic.clone();
-
-        for length in [0, 4, 43, 60, 90] {
-            let truncated = HandshakeTraffic {
-                hello: complete.hello[..length].to_vec(),
-                ..complete.clone()
-            };
-            assert_eq!(truncated.is_resumed(), None, "{length} bytes");
-        }
     }
 }

@@ -1,40 +1,37 @@
 //! Tests of the requests that need only the two stores.
 
-use super::*;
-use schism_core::run::compare;
-use schism_core::scenario::Recording;
+use crate::ENGINE;
+use crate::requests::{error_message, send};
+use schism_core::fault::kinds::FaultKind;
+use schism_core::run::{RunOptions, compare, generate};
+use schism_core::scenario::{self, Recording, RunInput, Scenario};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_playground::engine::EngineRequest;
 use schism_viewer::event_format::first_difference;
 use serde_json::{Value, json};
-
-fn send(request: &Value) -> Value {
-    serde_json::from_str(&Engine::STORES_ONLY.handle_request(&request.to_string())).expect("the response is valid JSON")
-}
-
-/// Sends a request that must be refused, and returns the reason.
-fn error_message(request: Value) -> String {
-    let response = send(&request);
-    assert_eq!(response["kind"], "refused", "{response}");
-    response["message"].as_str().unwrap().to_owned()
-}
 
 fn run(config: Value) -> Value {
     send(&json!({"request": "run", "config": config, "systems": ["raft", "dual-primary"]}))
 }
 
+/// Returns the file that the page saves for `config`. It is the same for every system, so only the fastest one runs.
+fn saved_toml(config: &Value) -> String {
+    let response = send(&json!({"request": "run", "config": config, "systems": ["dual-primary"]}));
+    assert_eq!(response["kind"], "ran", "{response}");
+    response["toml"].as_str().unwrap().to_owned()
+}
+
+fn saved_input(config: &Value) -> RunInput {
+    RunInput::parse("saved.toml", &saved_toml(config), None).unwrap()
+}
+
 /// Asserts that under both stores, the first event that differs between two configurations is at `expected_ms`.
 fn assert_diverges_at(original: &Value, fork: &Value, expected_ms: u64) {
     let simulate = |config: &Value| {
-        let config = PlaygroundRunConfig::deserialize(config).unwrap();
-        let input = config.input().unwrap();
-        compare(
-            input,
-            &[RAFT, DUAL_PRIMARY],
-            config.seed().unwrap(),
-            &RunOptions::default(),
-        )
-        .unwrap()
-        .runs
+        let seed = config["seed"].as_u64().unwrap();
+        compare(saved_input(config), &[RAFT, DUAL_PRIMARY], seed, &RunOptions::default())
+            .unwrap()
+            .runs
     };
 
     for (original, fork) in simulate(original).iter().zip(&simulate(fork)) {
@@ -123,26 +120,6 @@ fn catalogue_describes_every_fault_kind() {
     );
 }
 
-/// The page takes its fault menu from the catalogue and hard-codes no fault kind.
-#[test]
-fn page_hard_codes_no_fault_kind() {
-    let page = [
-        include_str!("../../page/run_config.mjs"),
-        include_str!("../../page/main.mjs"),
-        include_str!("../../page/fault_diagram.mjs"),
-    ];
-    // The exceptions are also the names of two fields and of two buttons.
-    for name in FaultKind::NAMES
-        .iter()
-        .filter(|name| !["command", "messages", "reset", "stop"].contains(name))
-    {
-        assert!(
-            page.iter().all(|module| !module.contains(&format!("\"{name}\""))),
-            "the page hard-codes {name}"
-        );
-    }
-}
-
 #[test]
 fn fork_matches_original_until_changed_fault() {
     let isolate = json!({"at_ms": 6000, "for_ms": 5000, "fault": "isolate", "target": "n2"});
@@ -198,8 +175,7 @@ fn edited_scenario_gets_new_title_and_no_expectations() {
 #[test]
 fn editing_a_saved_scenario_does_not_repeat_the_name_suffix() {
     let sites = json!([{"name": "east", "nodes": 3, "clients": 1}]);
-    let first = PlaygroundRunConfig::deserialize(json!({"scenario": "split-brain", "seed": 7, "faults": []})).unwrap();
-    let toml = first.input().unwrap().to_toml();
+    let toml = saved_toml(&json!({"scenario": "split-brain", "seed": 7, "faults": []}));
     let plan = send(&json!({"request": "plan", "config": {"toml": toml, "seed": 7, "sites": sites, "faults": []}}));
     assert_eq!(plan["scenario"], "split-brain-changed");
     assert_eq!(plan["title"], "split-brain with another cluster and other faults");
@@ -215,7 +191,7 @@ fn cancelled_run_stops_at_next_step() {
     };
 
     let request = EngineRequest::parse(request.to_string()).unwrap();
-    let response = Engine::STORES_ONLY.handle_cancellable(&request, &should_continue);
+    let response = ENGINE.handle_cancellable(&request, &should_continue);
     assert!(response.contains("\"refused\""), "{response}");
     assert!(response.contains("stopped"), "{response}");
     assert_eq!(steps.get(), 100);
@@ -266,8 +242,7 @@ fn purchases_stay_at_their_site_when_the_number_of_clients_changes() {
         let sites =
             json!([{"name": "west", "nodes": 2, "clients": west}, {"name": "east", "nodes": 3, "clients": east}]);
         let config = json!({"scenario": "seat-14c", "seed": 7, "sites": sites});
-        let input = PlaygroundRunConfig::deserialize(config).unwrap().input().unwrap();
-        let spec = generate_for_raft(input, 7).unwrap();
+        let spec = generate(saved_input(&config), RAFT, 7).unwrap();
 
         let names = &spec.settings.names.clients;
         let describe = |client: u32| format!("{client} {}", names[client as usize]);
@@ -299,7 +274,7 @@ fn added_write_forks_the_run_at_its_time() {
 
     let response = run(fork);
     let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
-    let scenario = schism_core::scenario::load("raft-basics").unwrap();
+    let scenario = scenario::load("raft-basics").unwrap();
     assert_eq!(saved.spec.script.len(), scenario.workload.script.len() + 2);
 }
 

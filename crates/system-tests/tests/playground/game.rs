@@ -1,17 +1,19 @@
 //! Tests of the statements that the game's pages make about a round.
 
-use super::players::{EAST, WEST};
-use super::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};
-use super::round_runner::{RoundDriver, open_sale};
-use super::sale_round::{BreakableComponent, FaultSeverity, Round};
-use super::{GameState, Store};
 use schism_core::clients::InteractiveCustomers;
 use schism_core::history::Operation;
 use schism_core::host::sim_state::SimState;
 use schism_core::kv::Key;
-use schism_core::run::{RunHooks, RunOptions, execute_with_hooks, generate};
+use schism_core::run::{RunHooks, RunOptions, execute_with_hooks, generate, run};
+use schism_core::scenario::find_built_in;
 use schism_core::trace::Role;
 use schism_core::trace::time::ScenarioTime;
+use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_playground::game::players::{EAST, WEST};
+use schism_playground::game::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};
+use schism_playground::game::round_runner::{RoundDriver, open_sale};
+use schism_playground::game::sale_round::{BreakableComponent, Round};
+use schism_playground::game::{GameState, Store};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -104,31 +106,24 @@ fn old_raft_leader_sells_nothing_and_deletes_its_entry() {
     }
 }
 
-/// The explanation shown after a round depends on the worst fault, even if it was repaired.
 #[test]
-fn round_tracks_highest_fault_severity() {
-    let mut game = GameState::new(Duration::from_secs(6));
-    game.players.toggle_bots();
-    let severity = |components: &[&str]| {
-        let mut round = Round::new(&game.players, Store::Raft, 1, game.length).unwrap();
-        for component in components {
-            match *component {
-                "cable" => round.toggle(BreakableComponent::Cable),
-                server => round.toggle(BreakableComponent::Server(server.to_owned())),
-            }
-        }
-        round.max_severity
+fn only_dual_primary_loses_confirmed_purchases() {
+    let scenario = find_built_in("seat-14c").unwrap().prefer_fast();
+    let ledger = |system| PurchaseLedger::from_run(&run(&scenario, system, 0, &RunOptions::default()).unwrap());
+    let count_lost = |ledger: &PurchaseLedger| {
+        let seats = (0..).zip(&ledger.owners);
+        seats
+            .filter(|(seat, owner)| receipt_holders(&ledger.outcomes, *seat).any(|holder| Some(holder) != **owner))
+            .count()
     };
 
-    // The cable connects n1 and n2 to the other three servers. A component that is listed twice is broken and then
-    // repaired.
-    assert_eq!(severity(&[]), FaultSeverity::None);
-    assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
-    assert_eq!(severity(&["cable", "cable", "n3"]), FaultSeverity::Partitioned);
-    assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
-    assert_eq!(
-        severity(&["cable", "n3"]),
-        FaultSeverity::NoMajority,
-        "two on each side"
-    );
+    let dual_primary = ledger(DUAL_PRIMARY);
+    let raft = ledger(RAFT);
+
+    assert!(count_lost(&dual_primary) > 0);
+    assert_eq!(count_lost(&raft), 0);
+    for ledger in [dual_primary, raft] {
+        assert_eq!(ledger.outcomes.len(), 4, "four customers try to buy three seats");
+        assert_eq!(ledger.owners.iter().flatten().count(), 3, "{:?}", ledger.owners);
+    }
 }

@@ -1,0 +1,22 @@
+//! Tests of the lessons and case studies, and of the protocols that they simulate.
+
+mod case_studies;
+mod case_study_api;
+mod class_report;
+mod explanations;
+mod grading;
+mod lesson_api;
+mod lesson_files;
+mod lesson_report;
+mod packetized_stream;
+mod page_load;
+mod quic;
+#[path = "../playground/requests.rs"]
+mod requests;
+mod shared_value;
+mod slides;
+mod submissions;
+mod terminal_text;
+mod tls;
+
+use schism_classroom::playground::ENGINE;
