@@ -1,4 +1,5 @@
 //! A temporary directory in which tests run the executable.
+#![allow(dead_code, reason = "several test executables share this file")]
 
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -27,7 +27,7 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a server, or returns its error message.
     pub(crate) fn start(directory: &TempDir) -> Result<Server, String> {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_schism-playground"))
+        let mut process = Command::new(env!("CARGO_BIN_EXE_schism"))
             .args("playground --class --port 0 --address 127.0.0.1 --slides slides.toml --format json".split(' '))
             .current_dir(directory)
             .stdout(Stdio::piped())

@@ -1,6 +1,6 @@
 //! Tests of the grader with malicious submissions.
 
-use super::lessons::{Choices, student_answers};
+use super::submissions::{Choices, student_answers};
 use super::test_dir::{TestDir, assert_contains};
 use crate::exit;
 

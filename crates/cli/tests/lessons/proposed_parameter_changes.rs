@@ -1,7 +1,7 @@
 //! Each chapter proposes parameter changes under "Change one thing". These tests check that the changes are valid as
 //! written and that they affect the results.
 
-use super::lessons::{failed_claims, run_lesson, selected_lessons};
+use super::runs::{failed_claims, run_lesson, selected_lessons};
 use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
 use schism_classroom::lessons::{LessonFile, VariantComparison, builtin_lessons};
 use std::collections::BTreeMap;
