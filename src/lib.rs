@@ -34,20 +34,19 @@ pub mod raft;
 pub mod storage;
 
 use dual_primary::DualPrimaryCluster;
+use raft::RaftCluster;
 use raft::client_requests::ReadMode;
-use raft::node::StorageMedium;
-use raft::{RaftCluster, RaftVariant};
 use schism_core::run::{System, SystemDescriptor, SystemKind};
 
 /// The systems of this crate, in the order of the columns of a comparison.
-pub const SYSTEMS: [System; 4] = [RAFT, RAFT_LOCAL_READS, DUAL_PRIMARY, RAFT_MEMORY];
+pub const SYSTEMS: [System; 3] = [RAFT, RAFT_LOCAL_READS, DUAL_PRIMARY];
 
 /// The key-value store replicated with openraft.
 pub const RAFT: System = System::new(&SystemDescriptor {
     name: "raft",
     title: "A key-value store replicated with openraft",
     kind: SystemKind::Store,
-    factory: &|_, deployment| RaftCluster::new(deployment, RaftVariant::default()).into(),
+    factory: &|_, deployment| RaftCluster::new(deployment, ReadMode::ReadIndex).into(),
     expectations_from: None,
     program: None,
 });
@@ -67,30 +66,7 @@ pub const RAFT_LOCAL_READS: System = System::new(&SystemDescriptor {
     name: "raft-local-reads",
     title: "Raft with reads from any node's local state",
     kind: SystemKind::Design,
-    factory: &|_, deployment| {
-        let variant = RaftVariant {
-            read_mode: ReadMode::Local,
-            ..RaftVariant::default()
-        };
-        RaftCluster::new(deployment, variant).into()
-    },
+    factory: &|_, deployment| RaftCluster::new(deployment, ReadMode::Local).into(),
     expectations_from: None,
-    program: None,
-});
-
-/// Like [`RAFT`], but nodes keep their state in memory that survives restarts. Comparing the two systems shows the cost
-/// of disk I/O.
-pub const RAFT_MEMORY: System = System::new(&SystemDescriptor {
-    name: "raft-memory",
-    title: "Raft without disk I/O",
-    kind: SystemKind::Design,
-    factory: &|_, deployment| {
-        let variant = RaftVariant {
-            medium: StorageMedium::Memory,
-            ..RaftVariant::default()
-        };
-        RaftCluster::new(deployment, variant).into()
-    },
-    expectations_from: Some("raft"),
     program: None,
 });

@@ -11,13 +11,7 @@ use std::process::ExitCode;
 /// The systems of `crates/engines`, other than injected bugs. Any other unknown name is reported without a build.
 const OTHER_SYSTEMS: OtherSystems = OtherSystems {
     designs: &["primary-backup-async", "primary-backup-sync", "lease", "quorum"],
-    libraries: &[
-        "raft-rs",
-        "raft-rs-fixed-timeout",
-        "raft-paper",
-        "raft-paper-figure-8",
-        "omnipaxos",
-    ],
+    libraries: &["raft-rs", "raft-paper", "raft-paper-figure-8"],
 };
 
 fn main() -> ExitCode {

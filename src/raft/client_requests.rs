@@ -23,10 +23,9 @@ use schism_openraft_core::leadership::responsive_leader;
 use std::sync::{Arc, Mutex};
 
 /// The method that a node uses to serve reads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadMode {
     /// The ReadIndex protocol: a majority confirms the node's leadership, so reads are linearizable.
-    #[default]
     ReadIndex,
     /// Reads from the local state without coordination. Reads may be stale.
     Local,

@@ -1,7 +1,5 @@
 //! A node's log and vote. Reads are served from memory, and writes are made durable through a [`WriteQueue`].
-//!
-//! Without a queue (the `raft-memory` system), the in-memory state survives restarts, as if every completed write were
-//! synced. With a queue, the state is reloaded from disk on each start.
+//! The state is reloaded from disk on each start.
 //!
 //! # The committed index
 //!
@@ -24,19 +22,13 @@ use std::sync::{Arc, Mutex};
 #[derive(Clone)]
 pub struct LogStore {
     state: Arc<Mutex<RaftPersistentState>>,
-    queue: Option<WriteQueue<RaftStateChange>>,
+    queue: WriteQueue<RaftStateChange>,
 }
 
 impl LogStore {
-    /// Creates a log store on `state`. Without a queue, the state is kept in memory only.
-    pub fn new(state: Arc<Mutex<RaftPersistentState>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
+    /// Creates a log store on `state`, which writes each change to `queue`.
+    pub fn new(state: Arc<Mutex<RaftPersistentState>>, queue: WriteQueue<RaftStateChange>) -> LogStore {
         LogStore { state, queue }
-    }
-
-    fn enqueue(&self, change: impl FnOnce() -> RaftStateChange) {
-        if let Some(queue) = &self.queue {
-            queue.push(change());
-        }
     }
 }
 
@@ -71,19 +63,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         lock(&self.state).vote = Some(*vote);
-        self.enqueue(|| RaftStateChange::Vote(*vote));
+        self.queue.push(RaftStateChange::Vote(*vote));
 
         // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
         // which could elect two leaders (Raft paper, section 5.2).
-        match &self.queue {
-            Some(queue) => queue.flushed().await,
-            None => Ok(()),
-        }
+        self.queue.flushed().await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         lock(&self.state).committed = committed;
-        self.enqueue(|| RaftStateChange::Committed(committed));
+        self.queue.push(RaftStateChange::Committed(committed));
         // Deliberately not flushed; see the module documentation.
         Ok(())
     }
@@ -98,23 +87,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        self.enqueue(|| RaftStateChange::Append(entries.clone()));
+        self.queue.push(RaftStateChange::Append(entries.clone()));
         lock(&self.state)
             .log
             .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
 
         // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
         // 10.2.1). openraft counts this node towards a majority only after the callback.
-        match &self.queue {
-            Some(queue) => queue.flush(|flushed| callback.io_completed(flushed)),
-            None => callback.io_completed(Ok(())),
-        }
+        self.queue.flush(|flushed| callback.io_completed(flushed));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         lock(&self.state).log.split_off(&last.next_index());
-        self.enqueue(|| RaftStateChange::Truncate(last.next_index()));
+        self.queue.push(RaftStateChange::Truncate(last.next_index()));
         Ok(())
     }
 
@@ -124,7 +110,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             state.log = state.log.split_off(&(log_id.index + 1));
             state.purged = Some(log_id);
         }
-        self.enqueue(|| RaftStateChange::Purge(log_id));
+        self.queue.push(RaftStateChange::Purge(log_id));
         Ok(())
     }
 }

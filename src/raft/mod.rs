@@ -30,13 +30,13 @@ use crate::kv::DEFAULT_MAX_SESSIONS;
 use crate::storage::node_supervisor;
 use crate::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use client_requests::ReadMode;
-use node::{RaftClusterConfig, SharedNodeState, StorageMedium};
+use node::{RaftClusterConfig, SharedNodeState};
 use node_id::NodeId;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::systems::client_protocol;
-use schism_core::systems::row_database::JournalOptions;
+use schism_core::systems::row_database::DEFAULT_SLACK_BYTES;
 use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
@@ -47,15 +47,6 @@ use state_machine::StateMachineOptions;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-
-/// The options that distinguish the Raft systems from each other.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct RaftVariant {
-    /// The storage medium for node state.
-    pub medium: StorageMedium,
-    /// The method used to serve reads.
-    pub read_mode: ReadMode,
-}
 
 /// A Raft cluster.
 pub struct RaftCluster {
@@ -70,11 +61,9 @@ impl RaftCluster {
     ///
     /// # Panics
     /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
-    pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
+    pub fn new(deployment: &Deployment, read_mode: ReadMode) -> RaftCluster {
         let snapshot_entries = deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT);
         let max_sessions = deployment.max_sessions.unwrap_or(DEFAULT_MAX_SESSIONS);
-        let mut journal = JournalOptions::default();
-        journal.slack_bytes = deployment.journal_slack_bytes.unwrap_or(journal.slack_bytes);
 
         let defaults = Config {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(LOGS_PER_SNAPSHOT),
@@ -87,10 +76,9 @@ impl RaftCluster {
             config: Arc::new(openraft_config(deployment, defaults)),
             members: founders.map(|id| (id, EmptyNode {})).collect(),
             witnesses: deployment.witnesses(),
-            medium: variant.medium,
-            read_mode: variant.read_mode,
+            read_mode,
             state_machine: StateMachineOptions::new(snapshot_entries, max_sessions),
-            journal,
+            journal_slack_bytes: deployment.journal_slack_bytes.unwrap_or(DEFAULT_SLACK_BYTES),
             storage_delay: deployment.storage_delay,
         };
 
@@ -116,10 +104,7 @@ impl Cluster for RaftCluster {
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,
-            capabilities: SystemCapabilities {
-                disks: self.config.medium == StorageMedium::Disk,
-                ..SystemCapabilities::ALL
-            },
+            capabilities: SystemCapabilities::ALL,
             observability: Observability::AppliedLog,
             executor: ExecutorRequirement::Any,
             // The scenario sets the timeout.

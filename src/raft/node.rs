@@ -4,7 +4,7 @@ use super::client_requests::{RaftClientService, ReadMode};
 use super::log_store::LogStore;
 use super::messages::PostcardAdapter;
 use super::state_machine::{KvStateMachine, StateMachineOptions};
-use super::state_types::{RaftAppliedState, RaftPersistentState, RaftStateChange};
+use super::state_types::RaftAppliedState;
 use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command};
 use super::witness;
 use crate::storage::bootstrap::{BootstrapFlag, Incarnation};
@@ -22,7 +22,7 @@ use schism_core::host::{Host, lock};
 use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::rng;
 use schism_core::systems::BootstrapPolicy;
-use schism_core::systems::row_database::{Database, JournalOptions};
+use schism_core::systems::row_database::Database;
 use schism_core::systems::wire_codec::encode;
 use schism_core::trace::{HostSet, MessageKind, postcard_encoding};
 use schism_openraft_core::leadership::transfer_leadership;
@@ -35,16 +35,6 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The storage medium for node state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum StorageMedium {
-    /// A database on the host's disk. A write is durable before it is acknowledged.
-    #[default]
-    Disk,
-    /// Memory that survives restarts. A baseline for measuring the cost of `Disk`.
-    Memory,
-}
-
 /// The configuration shared by all nodes of a cluster.
 pub struct RaftClusterConfig {
     /// openraft's configuration.
@@ -53,14 +43,12 @@ pub struct RaftClusterConfig {
     pub members: BTreeMap<NodeId, EmptyNode>,
     /// The nodes that vote but serve no clients.
     pub witnesses: HostSet,
-    /// The storage medium for node state.
-    pub medium: StorageMedium,
     /// The method used to serve reads.
     pub read_mode: ReadMode,
     /// The options of each node's state machine.
     pub state_machine: StateMachineOptions,
-    /// The options of each node's journal.
-    pub journal: JournalOptions,
+    /// The number of obsolete bytes that a node's journal always tolerates without compaction.
+    pub journal_slack_bytes: u32,
     /// The longest random delay of a storage call.
     pub storage_delay: Duration,
 }
@@ -70,8 +58,6 @@ pub struct RaftClusterConfig {
 pub struct SharedNodeState {
     /// The option with which the operator starts the node.
     pub bootstrap: BootstrapFlag,
-    /// The node's state if the medium is [`StorageMedium::Memory`].
-    pub memory: Arc<Mutex<RaftPersistentState>>,
     /// The state machine of the most recent process, for inspecting the node from outside.
     pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
 }
@@ -81,7 +67,6 @@ impl SharedNodeState {
     pub fn new(policy: BootstrapPolicy) -> SharedNodeState {
         SharedNodeState {
             bootstrap: BootstrapFlag::new(policy),
-            memory: Arc::default(),
             applied_state: Arc::default(),
         }
     }
@@ -96,40 +81,6 @@ pub struct RaftNode<M: StateMachine> {
     witnesses: HostSet,
 }
 
-/// The state from which a process starts, and the queue through which it changes that state.
-struct NodeStorage {
-    incarnation: Incarnation,
-    persistent: Arc<Mutex<RaftPersistentState>>,
-    applied: RaftAppliedState,
-    queue: Option<WriteQueue<RaftStateChange>>,
-}
-
-impl NodeStorage {
-    fn in_memory(shared: &SharedNodeState) -> NodeStorage {
-        NodeStorage {
-            incarnation: Incarnation::Founder,
-            persistent: shared.memory.clone(),
-            // openraft rebuilds the state machine from the snapshot and the log.
-            applied: RaftAppliedState::default(),
-            queue: None,
-        }
-    }
-
-    fn on_disk(host: &Host, journal: JournalOptions, bootstrap: &BootstrapFlag) -> Result<NodeStorage, Box<dyn Error>> {
-        let database = Database::open_with_options(host.disk(), TypeConfig::FORMAT, journal)?;
-        let (mut persistent, applied) = disk_layout::load_node_state(&database)?;
-        let incarnation = bootstrap.load_or_create_incarnation(host, &database, &mut persistent)?;
-        let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes);
-
-        Ok(NodeStorage {
-            incarnation,
-            persistent: Arc::new(Mutex::new(persistent)),
-            applied,
-            queue: Some(queue.with_probe(durability_probe(host))),
-        })
-    }
-}
-
 /// Starts a node from the state on its disk.
 ///
 /// # Errors
@@ -140,19 +91,21 @@ pub(crate) async fn start_node(
     host: &Host,
     shared: &SharedNodeState,
 ) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
-    let storage = match config.medium {
-        StorageMedium::Memory => NodeStorage::in_memory(shared),
-        StorageMedium::Disk => NodeStorage::on_disk(host, config.journal, &shared.bootstrap)?,
-    };
+    let database = Database::open_with_slack(host.disk(), TypeConfig::FORMAT, config.journal_slack_bytes)?;
+    let (mut persistent, applied) = disk_layout::load_node_state(&database)?;
+    let incarnation = shared
+        .bootstrap
+        .load_or_create_incarnation(host, &database, &mut persistent)?;
 
-    let log = LogStore::new(storage.persistent.clone(), storage.queue.clone());
-    let machine = KvStateMachine::new(host.clone(), storage.applied, storage.persistent, storage.queue)
-        .with_options(config.state_machine);
+    let persistent = Arc::new(Mutex::new(persistent));
+    let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
+    let log = LogStore::new(persistent.clone(), queue.clone());
+    let machine = KvStateMachine::new(host.clone(), applied, persistent, queue).with_options(config.state_machine);
     let store = machine.shared_state();
     *lock(&shared.applied_state) = Some(store.clone());
 
     let network = HostNetwork::new(host.clone(), PostcardAdapter);
-    let raft = start_raft(config, host, storage.incarnation, network, log, machine).await?;
+    let raft = start_raft(config, host, incarnation, network, log, machine).await?;
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
     Ok(Rc::new(RaftNode::new(config, host.clone(), raft, service)))
 }

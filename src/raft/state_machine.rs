@@ -58,19 +58,19 @@ pub struct KvStateMachine {
     host: Host,
     machine: Arc<Mutex<RaftAppliedState>>,
     persistent: Arc<Mutex<RaftPersistentState>>,
-    queue: Option<WriteQueue<RaftStateChange>>,
+    queue: WriteQueue<RaftStateChange>,
     /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
     unwritten: Arc<Mutex<RaftApplyEffects>>,
     options: StateMachineOptions,
 }
 
 impl KvStateMachine {
-    /// Creates a state machine with the initial state `machine`. Without a queue, the state is kept in memory only.
+    /// Creates a state machine with the initial state `machine`, which writes its changes to `queue`.
     pub fn new(
         host: Host,
         machine: RaftAppliedState,
         persistent: Arc<Mutex<RaftPersistentState>>,
-        queue: Option<WriteQueue<RaftStateChange>>,
+        queue: WriteQueue<RaftStateChange>,
     ) -> KvStateMachine {
         KvStateMachine {
             host,
@@ -127,20 +127,14 @@ impl KvStateMachine {
 
     /// Buffers the effects of applied entries for a later write. If the node crashes before that write, it reapplies
     /// the entries from the log.
-    pub fn buffer_effects(&self, effects: RaftApplyEffects) {
-        let Some(queue) = &self.queue else { return };
+    fn buffer_effects(&self, effects: RaftApplyEffects) {
         let mut unwritten = lock(&self.unwritten);
         unwritten.extend(effects);
 
         // Each command updates one session.
         if unwritten.sessions.len() >= self.options.apply_batch {
-            queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
+            self.queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
         }
-    }
-
-    /// Takes the buffered effects that have not been queued for writing.
-    pub fn take_effects(&self) -> RaftApplyEffects {
-        std::mem::take(&mut *lock(&self.unwritten))
     }
 
     /// Stores `snapshot` as the latest snapshot and waits until it is durable. The wait is needed because openraft next
@@ -174,15 +168,14 @@ impl KvStateMachine {
     /// # Errors
     /// Returns an error if the write fails.
     pub async fn persist_with_snapshot(&self, changes: impl IntoIterator<Item = RaftStateChange>) -> io::Result<()> {
-        let Some(queue) = &self.queue else { return Ok(()) };
-
         // Write the buffered effects first, because their entries are purged from the log after the snapshot.
-        queue.push(RaftStateChange::Apply(self.take_effects()));
+        let unwritten = std::mem::take(&mut *lock(&self.unwritten));
+        self.queue.push(RaftStateChange::Apply(unwritten));
         for change in changes {
-            queue.push(change);
+            self.queue.push(change);
         }
 
-        queue.flushed().await
+        self.queue.flushed().await
     }
 }
 

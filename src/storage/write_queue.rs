@@ -22,21 +22,11 @@ pub type WriteBatchFn<C> = fn(&Database, Vec<C>) -> io::Result<()>;
 /// survive a power loss at that point.
 type DurabilityProbe<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync>;
 
-/// A node's reaction to a failed flush.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FlushFailurePolicy {
-    /// All later writes fail.
-    Stop,
-    /// The node continues as if the flush had succeeded, which is a bug. Only injected bugs select this.
-    Ignore,
-}
-
 /// A group-commit queue for a node's disk. `C` is the system's change type.
 pub struct WriteQueue<C> {
     host: Host,
     database: Arc<Database>,
     write: WriteBatchFn<C>,
-    failure_policy: FlushFailurePolicy,
     probe: Option<DurabilityProbe<C>>,
     queued: Arc<Mutex<QueueState<C>>>,
 }
@@ -48,7 +38,6 @@ impl<C> Clone for WriteQueue<C> {
             host: self.host.clone(),
             database: self.database.clone(),
             write: self.write,
-            failure_policy: self.failure_policy,
             probe: self.probe.clone(),
             queued: self.queued.clone(),
         }
@@ -77,7 +66,6 @@ impl<C: 'static> WriteQueue<C> {
             host,
             database: Arc::new(database),
             write,
-            failure_policy: FlushFailurePolicy::Stop,
             probe: None,
             queued: Arc::new(Mutex::new(queued)),
         }
@@ -93,11 +81,6 @@ impl<C: 'static> WriteQueue<C> {
             probe: Some(Arc::new(probe)),
             ..self
         }
-    }
-
-    /// Sets the reaction to a failed flush.
-    pub fn with_failure_policy(self, failure_policy: FlushFailurePolicy) -> WriteQueue<C> {
-        WriteQueue { failure_policy, ..self }
     }
 
     /// Queues a change.
@@ -139,14 +122,7 @@ impl<C: 'static> WriteQueue<C> {
             let changes = std::mem::take(&mut lock(&self.queued).changes);
             let waiters = std::mem::take(&mut lock(&self.queued).waiters);
 
-            let failed = match self.commit(changes).await {
-                Ok(()) => None,
-                Err(error) if self.failure_policy == FlushFailurePolicy::Ignore => {
-                    tracing::warn!("flush failed: {error}");
-                    None
-                }
-                Err(error) => Some(error.to_string()),
-            };
+            let failed = self.commit(changes).await.err().map(|error| error.to_string());
 
             for waiter in waiters {
                 match &failed {

@@ -3,13 +3,12 @@
 
 use schism_core::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_core::executor::host_task::ProcessFuture;
-use schism_core::executor::process_table::NodePanic;
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;
 use schism_core::run::{RunOptions, RunPlan, RunTarget, Verdict, execute_target, run};
 use schism_core::scenario::{Scenario, load};
-use schism_core::sim::simulate;
+use schism_core::sim::{SimOutput, simulate};
 use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
@@ -19,13 +18,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs a single-node cluster under `faults` for `duration_ms`. Returns the node's panics.
+/// Runs a single-node cluster under `faults` for `duration_ms`.
 pub(crate) fn simulate_single_node(
     faults: &str,
     duration_ms: u64,
     seed: u64,
     node: impl Fn(Host) -> ProcessFuture + 'static,
-) -> Vec<NodePanic> {
+) -> SimOutput {
     let text = format!(
         r#"
 version = 1
@@ -41,7 +40,7 @@ faults = [{faults}]
     let run_spec = scenario.generate(seed).unwrap();
 
     let (output, _) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
-    output.panics
+    output
 }
 
 /// Opens a node's storage and saves a vote for each of `terms`.

@@ -3,39 +3,36 @@
 use crate::disk_storage::simulate_single_node;
 use crate::{run_expecting, scenario_with};
 use openraft::entry::RaftEntry;
+use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
-use openraft::{Membership, StorageError};
+use openraft::{Membership, StorageError, StorageHelper};
 use schism_core::disk::block_device::MemoryDevice;
 use schism_core::host::{current_host, lock};
 use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
-use schism_core::run::{CompletedRun, System, Verdict};
+use schism_core::run::{CompletedRun, Verdict};
 use schism_core::systems::client_protocol::ClientReply;
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId, MessageKind, Role};
+use schism_kv::RAFT;
 use schism_kv::kv::ApplyResult;
 use schism_kv::raft::log_store::LogStore;
-use schism_kv::raft::node::StorageMedium;
 use schism_kv::raft::state_machine::KvStateMachine;
-use schism_kv::raft::type_config::{Entry, TypeConfig};
+use schism_kv::raft::state_types::RaftAppliedState;
+use schism_kv::raft::type_config::{Entry, NodeId, TypeConfig, Vote};
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::write_queue::WriteQueue;
-use schism_kv::{RAFT, RAFT_MEMORY};
+use schism_openraft_core::observer::Observer;
 use std::io;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 /// Builds an empty store for each test of openraft's suites.
-struct EmptyStore(StorageMedium);
+struct EmptyStore;
 
 impl StoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
     async fn build(&self) -> Result<((), LogStore, KvStateMachine), StorageError<TypeConfig>> {
-        let queue = match self.0 {
-            StorageMedium::Memory => None,
-            StorageMedium::Disk => {
-                let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
-                Some(WriteQueue::new(current_host(), database, disk_layout::write_changes))
-            }
-        };
+        let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
+        let queue = WriteQueue::new(current_host(), database, disk_layout::write_changes);
 
         let state = Arc::default();
         let log = LogStore::new(Arc::clone(&state), queue.clone());
@@ -98,34 +95,33 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
 
 #[test]
 fn storage_passes_the_test_suites_of_openraft() {
-    for medium in [StorageMedium::Disk, StorageMedium::Memory] {
-        let (finished, results) = mpsc::channel();
-        let panics = simulate_single_node("", 15_000, 0, move |_| {
-            let finished = finished.clone();
-            Box::pin(async move {
-                Suite::test_all(EmptyStore(medium)).await.unwrap();
-                ApplicationSuite::test_all(&EmptyStore(medium)).await.unwrap();
-                finished.send(()).unwrap();
-                std::future::pending().await
-            })
-        });
+    let (finished, results) = mpsc::channel();
+    let output = simulate_single_node("", 15_000, 0, move |_| {
+        let finished = finished.clone();
+        Box::pin(async move {
+            Suite::test_all(EmptyStore).await.unwrap();
+            ApplicationSuite::test_all(&EmptyStore).await.unwrap();
+            finished.send(()).unwrap();
+            std::future::pending().await
+        })
+    });
 
-        assert!(
-            results.try_recv().is_ok(),
-            "the suites did not finish on {medium:?}: {panics:?}"
-        );
-    }
+    assert!(
+        results.try_recv().is_ok(),
+        "the suites did not finish: {:?}",
+        output.panics
+    );
 }
 
 /// Runs three nodes under one fault at 2 s, and asserts that the run passes.
-fn run_under(system: System, fault: &str) -> CompletedRun {
+fn run_under(fault: &str) -> CompletedRun {
     let scenario = scenario_with(3, &format!("{{ at_ms = 2000, {fault} }}"));
-    run_expecting(Verdict::Pass, &scenario, system)
+    run_expecting(Verdict::Pass, &scenario, RAFT)
 }
 
 /// Returns the events of [`run_under`] from the fault onwards.
-fn events_under(system: System, fault: &str) -> Vec<Event> {
-    let mut events = run_under(system, fault).trace.events;
+fn events_under(fault: &str) -> Vec<Event> {
+    let mut events = run_under(fault).trace.events;
     events.retain(|event| event.time >= ScenarioTime::from_secs(2));
     events
 }
@@ -139,7 +135,7 @@ fn first_leader(events: &[Event]) -> &Event {
 
 #[test]
 fn pre_vote_keeps_an_isolated_follower_from_raising_the_term() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
+    let events = events_under(r#"for_ms = 3000, fault = "isolate", target = "n3""#);
 
     assert!(events.iter().any(|event| matches!(
         event.kind,
@@ -156,7 +152,7 @@ fn pre_vote_keeps_an_isolated_follower_from_raising_the_term() {
 
 #[test]
 fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
+    let events = events_under(r#"for_ms = 3000, fault = "isolate", target = "n3""#);
     let is_request = |event: &&Event| {
         matches!(
             event.kind,
@@ -174,7 +170,7 @@ fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
 
 #[test]
 fn follower_does_not_redirect_clients_to_a_silent_leader() {
-    let run = run_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
+    let run = run_under(r#"for_ms = 3000, fault = "crash", target = "n1""#);
     let redirects_to_n1 = |after| {
         let replies = run
             .attempts
@@ -192,7 +188,7 @@ fn follower_does_not_redirect_clients_to_a_silent_leader() {
 
 #[test]
 fn replaced_leader_does_not_campaign_when_it_restarts() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
+    let events = events_under(r#"for_ms = 3000, fault = "crash", target = "n1""#);
 
     assert_ne!(first_leader(&events).host, HostId(1));
     assert_eq!(
@@ -209,7 +205,7 @@ fn replaced_leader_does_not_campaign_when_it_restarts() {
 
 #[test]
 fn removed_leader_transfers_leadership_before_any_timer_expires() {
-    let events = events_under(RAFT, r#"for_ms = 3000, fault = "membership", voters = ["n2", "n3"]"#);
+    let events = events_under(r#"for_ms = 3000, fault = "membership", voters = ["n2", "n3"]"#);
     let elected = first_leader(&events);
     assert_ne!(elected.host, HostId(1));
     assert!(elected.time < ScenarioTime::from_millis(2600), "{elected:?}");
@@ -217,10 +213,7 @@ fn removed_leader_transfers_leadership_before_any_timer_expires() {
 
 #[test]
 fn leader_replicates_over_links_that_are_slower_than_its_heartbeat() {
-    let events = events_under(
-        RAFT,
-        r#"for_ms = 3000, fault = "latency", a = ["n1"], b = ["n2", "n3"], extra_ms = 60"#,
-    );
+    let events = events_under(r#"for_ms = 3000, fault = "latency", a = ["n1"], b = ["n2", "n3"], extra_ms = 60"#);
     assert_eq!(
         events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })),
         None
@@ -230,7 +223,7 @@ fn leader_replicates_over_links_that_are_slower_than_its_heartbeat() {
 /// The store relies on this: it neither flushes its commit index nor delays reads after a restart.
 #[test]
 fn restarted_leader_does_not_resume_its_term() {
-    let events = events_under(RAFT, r#"for_ms = 5, fault = "power_loss", target = "n1""#);
+    let events = events_under(r#"for_ms = 5, fault = "power_loss", target = "n1""#);
 
     let first = events
         .iter()
@@ -241,7 +234,30 @@ fn restarted_leader_does_not_resume_its_term() {
 
 #[test]
 fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
-    let events = events_under(RAFT_MEMORY, r#"for_ms = 200, fault = "crash", target = "n3""#);
+    let output = simulate_single_node("", 6000, 0, |host| {
+        Box::pin(async move {
+            // A node with a volatile state machine restarts with a vote and a snapshot, but has applied nothing.
+            let term = 1;
+            let node = NodeId::founder(host.id());
+            let index = 5;
+            let earlier_state = RaftAppliedState {
+                applied: Some(openraft::testing::log_id::<TypeConfig>(term, node, index)),
+                ..RaftAppliedState::default()
+            };
+            let ((), mut log, machine) = EmptyStore.build().await.unwrap();
+            log.save_vote(&Vote::new(term, node)).await.unwrap();
+            machine.save_snapshot(earlier_state.snapshot().unwrap()).await.unwrap();
+
+            let observer = Observer::<TypeConfig>::new(host, |id: &NodeId| id.host);
+            let mut machine = observer.wrap_state_machine(machine);
+            StorageHelper::new(&mut log, &mut machine)
+                .get_initial_state()
+                .await
+                .unwrap();
+            std::future::pending().await
+        })
+    });
+    let events = output.trace.events;
 
     assert!(
         events
@@ -258,10 +274,7 @@ fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
 
 #[test]
 fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
-    let events = events_under(
-        RAFT,
-        r#"for_ms = 3000, fault = "slow_disk", target = "n1", extra_ms = 200"#,
-    );
+    let events = events_under(r#"for_ms = 3000, fault = "slow_disk", target = "n1", extra_ms = 200"#);
     let appends = |node| {
         events.iter().filter_map(move |event| match event.kind {
             EventKind::Append { at, .. } if event.host == HostId(node) => Some((at, event.time)),

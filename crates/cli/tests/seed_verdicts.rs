@@ -19,8 +19,8 @@ fn raft() -> System {
 
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
-fn raft_memory() -> System {
-    schism_kv::RAFT_MEMORY
+fn raft_rs() -> System {
+    schism_engines::systems::RAFT_RS
 }
 
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
@@ -138,7 +138,7 @@ fn entry_points_agree_on_seeds_that_are_inconclusive_by_chance() {
 
 #[test]
 fn entry_points_agree_on_a_known_limitation() {
-    let result = common_verdict("raft-memory", "0..9");
+    let result = common_verdict("raft-rs", "0..9");
     assert_eq!(result.code, exit::OK, "{result:?}");
     assert!(result.replaced > 1, "{result:?}");
 }

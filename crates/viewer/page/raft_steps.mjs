@@ -42,12 +42,9 @@ export function hasRaftState({ events, messages }) {
   /** @param {string} name */
   const has = (name) => events.names.includes(name);
   if (has("append")) return true;
-  // Paxos applies entries that it never appends. Only programs label their messages.
-  return (
-    has("role") &&
-    !has("apply_entry") &&
-    (has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label")))
-  );
+  if (!has("role")) return false;
+  // Only programs label their messages.
+  return has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label"));
 }
 
 /**

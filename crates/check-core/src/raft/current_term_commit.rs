@@ -13,7 +13,7 @@ pub(super) const CURRENT_TERM_RULE: &str = "a leader commits entries of earlier 
 /// Checks that a leader that is the first to commit up to `upto` does not end its commit at an earlier term's entry.
 pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
     let leader = before.node(event.host).elected_leader()?;
-    // Paxos records its entries without a term.
+    // No leader creates an entry in term 0, such as openraft's first configuration.
     let has_term = upto.term != 0;
     let is_of_earlier_term = has_term && upto.term < leader.term;
     if leader.node != event.host || !is_of_earlier_term {

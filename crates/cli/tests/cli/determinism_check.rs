@@ -5,7 +5,7 @@ use super::test_dir::TestDir;
 #[test]
 fn systems_are_deterministic_under_every_condition() {
     let dir = TestDir::new();
-    for (system, code) in [("raft", 0), ("dual-primary", 1), ("raft-rs", 0), ("omnipaxos", 0)] {
+    for (system, code) in [("raft", 0), ("dual-primary", 1), ("raft-rs", 0)] {
         let output = dir.run_expecting(
             code,
             &format!("run brief.toml --system {system} --check-determinism --no-record --format json"),

@@ -34,9 +34,9 @@ test("a button opens the view, the keys step through it, and the link restores t
   await page.reload();
   await page.waitForSelector(".raft-sentence");
   assert.deepEqual(await positionOf(page), position);
-  await page.getByRole("button", { name: "raft-memory" }).click();
+  await page.getByRole("button", { name: "raft-rs" }).click();
   const other = await positionOf(page);
-  assert.ok(other.system === "raft-memory", JSON.stringify(other));
+  assert.ok(other.system === "raft-rs", JSON.stringify(other));
   assert.ok(other.t <= position.t, JSON.stringify(other));
   assert.ok(other.t > 3000, JSON.stringify(other));
   await page.keyboard.press("Escape");

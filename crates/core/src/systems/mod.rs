@@ -284,7 +284,7 @@ pub struct Deployment {
     pub pre_vote: Option<bool>,
     /// The number of client sessions to keep. `None` uses the system's default.
     pub max_sessions: Option<NonZeroUsize>,
-    /// See [`row_database::JournalOptions::slack_bytes`]. `None` uses the system's default.
+    /// See [`row_database::Database::open_with_slack`]. `None` uses the system's default.
     pub journal_slack_bytes: Option<u32>,
     /// The longest random delay of a storage call.
     pub storage_delay: Duration,

@@ -40,6 +40,8 @@ const MAX_READ_ATTEMPTS: usize = 6;
 const GROWTH_STEP: u64 = 64 << 10;
 /// The multiple of its live data to which a journal may grow before it is compacted.
 const MAX_SPACE_AMPLIFICATION: u64 = 5;
+/// The number of obsolete bytes that [`Database::open`] always tolerates without compaction.
+pub const DEFAULT_SLACK_BYTES: u32 = 32 << 10;
 
 /// An error from opening a database.
 #[derive(Debug, thiserror::Error)]
@@ -108,27 +110,6 @@ struct JournalRecord {
     changes: Vec<RowChange>,
 }
 
-/// The options of a journal. Its flags guarantee that synced data is recovered, and only injected bugs clear them.
-#[derive(Debug, Clone, Copy)]
-pub struct JournalOptions {
-    /// The number of obsolete bytes that is always tolerated without compaction.
-    pub slack_bytes: u32,
-    /// Whether a new record overwrites a torn one. This is required because recovery never reads past a torn record.
-    pub overwrites_torn_record: bool,
-    /// Whether compaction syncs the new journal's rows before it writes the header that points to them.
-    pub syncs_rows_before_header: bool,
-}
-
-impl Default for JournalOptions {
-    fn default() -> JournalOptions {
-        JournalOptions {
-            slack_bytes: 32 << 10,
-            overwrites_torn_record: true,
-            syncs_rows_before_header: true,
-        }
-    }
-}
-
 /// One process's handle to a journaled row store on a block device.
 pub struct Database {
     state: Mutex<Journal>,
@@ -147,7 +128,8 @@ struct Journal {
     /// for the next record.
     is_poisoned: bool,
     rows: RowMap,
-    options: JournalOptions,
+    /// The number of obsolete bytes that is always tolerated without compaction.
+    slack_bytes: u32,
 }
 
 /// The state of the device after the last complete record of a journal.
@@ -165,20 +147,21 @@ impl Database {
     /// Returns an error if the device holds another format, is corrupt or cannot be accessed. Data in another format is
     /// never overwritten.
     pub fn open(device: impl BlockDevice, format: &str) -> Result<Database, DatabaseOpenError> {
-        Database::open_with_options(device, format, JournalOptions::default())
+        Database::open_with_slack(device, format, DEFAULT_SLACK_BYTES)
     }
 
-    /// Opens a database like [`Database::open`], with the given options.
+    /// Opens a database like [`Database::open`], but always tolerates `slack_bytes` of obsolete data without
+    /// compaction.
     ///
     /// # Errors
     /// Returns the same errors as [`Database::open`].
-    pub fn open_with_options(
+    pub fn open_with_slack(
         device: impl BlockDevice,
         format: &str,
-        options: JournalOptions,
+        slack_bytes: u32,
     ) -> Result<Database, DatabaseOpenError> {
         let Some(header) = read_current_header(&device)? else {
-            return Database::create(Box::new(device), format, options);
+            return Database::create(Box::new(device), format, slack_bytes);
         };
         if header.format != format {
             return Err(DatabaseOpenError::WrongFormat {
@@ -187,7 +170,7 @@ impl Database {
         }
         check_length(&device)?;
 
-        let mut state = Journal::new(Box::new(device), header, options)?;
+        let mut state = Journal::new(Box::new(device), header, slack_bytes)?;
         state.recover()?;
         Ok(Database {
             state: Mutex::new(state),
@@ -195,11 +178,7 @@ impl Database {
     }
 
     /// Creates a database on a device that has no header.
-    fn create(
-        device: Box<dyn BlockDevice>,
-        format: &str,
-        options: JournalOptions,
-    ) -> Result<Database, DatabaseOpenError> {
+    fn create(device: Box<dyn BlockDevice>, format: &str, slack_bytes: u32) -> Result<Database, DatabaseOpenError> {
         check_blank(&*device)?;
         check_length(&*device)?;
 
@@ -212,7 +191,7 @@ impl Database {
         };
         write_header(&*device, &header)?;
         Ok(Database {
-            state: Mutex::new(Journal::new(device, header, options)?),
+            state: Mutex::new(Journal::new(device, header, slack_bytes)?),
         })
     }
 
@@ -249,7 +228,7 @@ impl Database {
 }
 
 impl Journal {
-    fn new(device: Box<dyn BlockDevice>, header: JournalHeader, options: JournalOptions) -> io::Result<Journal> {
+    fn new(device: Box<dyn BlockDevice>, header: JournalHeader, slack_bytes: u32) -> io::Result<Journal> {
         let length = device.len()?;
         let start = header.start;
         Ok(Journal {
@@ -260,7 +239,7 @@ impl Journal {
             synced: start,
             is_poisoned: false,
             rows: RowMap::new(),
-            options,
+            slack_bytes,
         })
     }
 
@@ -278,10 +257,7 @@ impl Journal {
         }
 
         let torn_length = filled_length(&tail.bytes);
-        if !self.options.overwrites_torn_record {
-            // An injected bug: new records follow the torn one, where recovery will not find them.
-            self.end += torn_length as u64;
-        } else if torn_length > 0 {
+        if torn_length > 0 {
             // Erase the torn write so that its remains are not found after future records.
             self.device.write(self.end, &vec![0; torn_length])?;
         }
@@ -406,7 +382,7 @@ impl Journal {
 
     fn needs_compaction(&self) -> bool {
         let compacted_length = self.header.synced - self.header.start;
-        let max_length = MAX_SPACE_AMPLIFICATION * compacted_length + u64::from(self.options.slack_bytes);
+        let max_length = MAX_SPACE_AMPLIFICATION * compacted_length + u64::from(self.slack_bytes);
         self.end - self.header.start > max_length
     }
 
@@ -437,9 +413,8 @@ impl Journal {
         let fits_before = self.header.start - JOURNAL_START >= length;
         let start = if fits_before { JOURNAL_START } else { self.end };
         self.write_at(start, &bytes)?;
-        if self.options.syncs_rows_before_header {
-            self.device.sync_data()?;
-        }
+        // The rows must be durable before the header that points to them.
+        self.device.sync_data()?;
 
         let header = JournalHeader {
             format: self.header.format.clone(),
@@ -704,11 +679,8 @@ mod tests {
     #[test]
     fn journal_that_is_truncated_to_an_earlier_length_is_refused() {
         let device = LimitedDevice::new(u64::MAX);
-        let without_compaction = JournalOptions {
-            slack_bytes: u32::MAX,
-            ..JournalOptions::default()
-        };
-        let open = || Database::open_with_options(device.clone(), "test 1", without_compaction);
+        let unlimited_slack = u32::MAX;
+        let open = || Database::open_with_slack(device.clone(), "test 1", unlimited_slack);
 
         // The intact journal must open however close to the end of the device its last record is.
         while device.len().unwrap() <= GROWTH_STEP {

@@ -244,7 +244,7 @@ impl TableBuilder<'_> {
         if appended > 0 {
             self.add_raft_log_properties(appended);
         } else if applied > 0 {
-            // The entries of Paxos, for example, do not belong to a leader.
+            // The nodes record only what they apply, which says nothing about leaders or their logs.
             self.not_applicable(&[ElectionSafety, StorageContract], "the log is not a Raft log");
             self.not_applicable(&RAFT_LOG_CHECKS, "the log is not a Raft log");
             self.add_if_observed(&[CommittedImmutable, Monotonic], applied, "log application");

@@ -1,11 +1,11 @@
-//! Tests that the engines interpret the timeouts of a scenario alike.
+//! Tests that openraft and raft-rs interpret the timeouts of a scenario alike.
 
 use crate::runs::{assert_passes, new_role, run_seed};
 use schism_core::run::{CompletedRun, System};
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
-use schism_engines::systems::{OMNIPAXOS, RAFT_RS};
+use schism_engines::systems::RAFT_RS;
 use schism_kv::RAFT;
 use std::time::Duration;
 
@@ -51,13 +51,11 @@ fn mean_detection_delay(system: System) -> Duration {
 #[test]
 fn engines_detect_a_crashed_leader_after_the_same_time() {
     let expected = mean_detection_delay(RAFT);
-    for system in [RAFT_RS, OMNIPAXOS] {
-        let actual = mean_detection_delay(system);
-        assert!(
-            actual.abs_diff(expected) <= expected / 8,
-            "{system}: {actual:?}, not {expected:?}"
-        );
-    }
+    let actual = mean_detection_delay(RAFT_RS);
+    assert!(
+        actual.abs_diff(expected) <= expected / 8,
+        "{actual:?}, not {expected:?}"
+    );
 }
 
 #[test]
@@ -84,7 +82,7 @@ fn engines_replace_a_leader_that_reaches_only_one_follower() {
     let mut scenario = load("partial-partition").unwrap().prefer_fast();
     scenario.workload.operations = 200;
 
-    for system in [RAFT, RAFT_RS, OMNIPAXOS] {
+    for system in [RAFT, RAFT_RS] {
         let outcome = run_seed(&scenario, system, 0).outcome;
         assert_passes(&outcome);
         assert!(

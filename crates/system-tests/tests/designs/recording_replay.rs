@@ -1,8 +1,7 @@
 //! Tests that the stored recordings of injected bugs still replay with the same verdict.
 
-use schism_core::run::{RunOptions, Verdict, execute};
+use schism_core::run::{RunOptions, execute};
 use schism_core::scenario::load_recording;
-use schism_engines::systems::OMNIPAXOS;
 
 #[test]
 fn recordings_replay_with_recorded_verdict() {
@@ -17,14 +16,4 @@ fn recordings_replay_with_recorded_verdict() {
         assert_eq!(outcome.verdict, recording.verdict.verdict, "{name}");
         assert_eq!(outcome.failed_checks(), recording.verdict.checks, "{name}");
     }
-}
-
-/// The recorded violation needs omnipaxos 0.2.3.
-#[test]
-fn decided_index_does_not_move_backwards() {
-    let recording = load_recording("tests/designs/recordings/decided-index-goes-back.toml").unwrap();
-    let outcome = execute(&recording.spec, OMNIPAXOS, &RunOptions::default())
-        .unwrap()
-        .outcome;
-    assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violations);
 }

@@ -174,11 +174,11 @@ fn availability_outside_its_bounds_is_reported() {
 
 #[test]
 fn tolerance_applies_to_systems_that_inherit_expectations() {
-    // `raft-memory` inherits from `raft`, which is found only if the system is registered.
-    System::register([schism_kv::RAFT_MEMORY]);
+    // `raft-rs` inherits from `raft`, which is found only if the system is registered.
+    System::register([schism_engines::systems::RAFT_RS]);
     let mut scenario = scenario();
     let mut outcome = RunOutcome {
-        system: "raft-memory".into(),
+        system: "raft-rs".into(),
         ..passing_run().outcome
     };
 

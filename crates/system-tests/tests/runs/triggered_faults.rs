@@ -10,7 +10,8 @@ use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
 use schism_core::runner::InProcessRunner;
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::EventKind;
-use schism_kv::{RAFT, RAFT_MEMORY};
+use schism_engines::systems::RAFT_RS;
+use schism_kv::RAFT;
 
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {
@@ -297,7 +298,7 @@ fn compared_systems_get_same_faults() {
         after(TriggerEvent::LeaderElected, 40),
         Crash { target: trigger_host() },
     )]);
-    let systems = [RAFT, RAFT_MEMORY];
+    let systems = [RAFT, RAFT_RS];
     let compared = compare(scenario, &systems, 2, &RunOptions::default()).unwrap();
     let schedules: Vec<_> = compared.runs.iter().map(|run| run.outcome.schedule_digest).collect();
     assert_eq!(schedules[0], schedules[1]);

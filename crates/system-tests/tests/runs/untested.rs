@@ -6,7 +6,7 @@ use schism_core::fault::kinds::FaultKindId;
 use schism_core::run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, Verdict, run};
 use schism_core::scenario::Scenario;
 use schism_core::sweep::Untested;
-use schism_kv::{RAFT, RAFT_MEMORY};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 
 const CLUSTER: &str = r#"
 version = 1
@@ -49,8 +49,9 @@ fn pass_names_a_generated_kind_that_did_nothing() {
         until_ms = 3000
         min_ms = 100
         max_ms = 200
-        failover_ms = 2000";
-    let untested = passing_outcome(nemesis, RAFT_MEMORY).untested_faults;
+        failover_ms = 1000";
+    // Dual-primary does not use its disk.
+    let untested = passing_outcome(nemesis, DUAL_PRIMARY).untested_faults;
 
     assert_eq!(untested.len(), 1, "{untested:?}");
     assert!(
@@ -119,7 +120,7 @@ fn kinds_with_one_reason_share_a_line_that_names_each_once() {
         { fault = 'full_disk', target = 'n3', at_ms = 3000, for_ms = 100, origin = 'background' },
     ]";
     let mut untested = Untested::default();
-    untested.add(&passing_outcome(faults, RAFT_MEMORY));
+    untested.add(&passing_outcome(faults, DUAL_PRIMARY));
 
     let lines = untested.describe_faults();
     assert_eq!(lines.len(), 1, "{lines:?}");

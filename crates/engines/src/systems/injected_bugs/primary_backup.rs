@@ -1,20 +1,18 @@
-//! The [injected bugs](crate::systems::injected_bugs) of the primary-backup systems.
+//! The [injected bugs](crate::systems::injected_bugs) of primary-backup replication with a lease.
 
 use crate::systems::injected_bugs::Bug;
-use crate::systems::primary_backup::primary_state::PrimaryState;
 use crate::systems::primary_backup::replica::{Epoch, Replica, Update};
 use crate::systems::primary_backup::safety_rules::{CorrectRules, PrimaryBackupRules};
 use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use schism_core::host::Host;
-use schism_core::kv::Value;
 use schism_core::systems::Deployment;
 use schism_core::systems::typed_rows::RowChange;
 use schism_core::trace::time::LocalTime;
 use std::time::Duration;
 
-/// Creates a primary-backup cluster in which every node has `bug`.
-pub(crate) fn buggy_cluster(deployment: &Deployment, policy: ReplicationPolicy, bug: Bug) -> PrimaryBackupCluster {
-    PrimaryBackupCluster::with_rules(deployment, policy, BuggyRules { bug })
+/// Creates a cluster with a lease, in which every node has `bug`.
+pub(crate) fn buggy_cluster(deployment: &Deployment, bug: Bug) -> PrimaryBackupCluster {
+    PrimaryBackupCluster::with_rules(deployment, ReplicationPolicy::Lease, BuggyRules { bug })
 }
 
 /// The protocol rules with one bug injected.
@@ -23,16 +21,6 @@ struct BuggyRules {
 }
 
 impl PrimaryBackupRules for BuggyRules {
-    fn confirmed_count(&self, policy: ReplicationPolicy, primary: &PrimaryState) -> u64 {
-        if self.bug == Bug::AcknowledgedBeforeBackup {
-            u64::MAX
-        } else if self.bug == Bug::QuorumOffByOne {
-            primary.updates_held_by((primary.majority() - 1).max(1))
-        } else {
-            CorrectRules.confirmed_count(policy, primary)
-        }
-    }
-
     fn now(&self, host: &Host) -> LocalTime {
         if self.bug == Bug::LeaseByWallClock {
             // Bug: the wall clock can jump, but is used as if it were the monotonic clock.
@@ -72,34 +60,6 @@ impl PrimaryBackupRules for BuggyRules {
 
     fn should_release(&self, promised: Epoch, released: Epoch) -> bool {
         self.bug == Bug::ReleasedByAnyone || CorrectRules.should_release(promised, released)
-    }
-
-    fn visible_value(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
-        if self.bug == Bug::UnconfirmedShown {
-            latest
-        } else {
-            CorrectRules.visible_value(before, latest)
-        }
-    }
-
-    fn waits_for_duplicate(&self) -> bool {
-        self.bug != Bug::RetryAnsweredEarly
-    }
-
-    fn compares_epochs(&self) -> bool {
-        // Bug: only the number of updates is compared. A deposed primary can have the same number of updates as the
-        // current primary, although its latest updates differ.
-        self.bug != Bug::HistoryComparedByLength
-    }
-
-    fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<RowChange> {
-        let is_older = replica
-            .timestamp(update.key)
-            .is_some_and(|stamp| update.timestamp < stamp);
-        if self.bug == Bug::LastWriterWins && is_older {
-            return replica.apply(&Update { write: None, ..*update });
-        }
-        replica.apply(update)
     }
 
     fn apply_late(&self, replica: &mut Replica, update: &Update) -> Option<RowChange> {

@@ -220,7 +220,7 @@ impl PrimaryBackupNode {
 
     /// Applies the next update to `replica`, queues its changes for the disk, and records it.
     pub(super) fn apply_update(&self, replica: &mut Replica, update: &Update) {
-        for row in self.config.rules.apply(replica, update) {
+        for row in replica.apply(update) {
             self.queue.push(row);
         }
         self.host.record_apply(update.request_id, update.key);

@@ -1,5 +1,6 @@
 //! Serves client requests on the primary.
 
+use super::ReplicationPolicy;
 use super::node::PrimaryBackupNode;
 use super::replica::{Epoch, ExecutionResult, Update};
 use schism_core::kv::{Command, Key, Response};
@@ -50,26 +51,25 @@ impl PrimaryBackupNode {
             .as_ref()
             .and_then(|primary_state| primary_state.value_before_unconfirmed(key, self.confirmed_count()));
         let latest = self.replica.borrow().get(key);
-        Some(Response::Value(self.config.rules.visible_value(before, latest)))
+        Some(Response::Value(before.unwrap_or(latest)))
     }
 
     /// Executes a write and waits until it is confirmed. Returns `None` if its outcome is unknown.
     async fn write(self: &Rc<Self>, command: &Command, epoch: Epoch) -> Option<Response> {
         let result = self.replica.borrow().execute(command, epoch, self.host.wall_time());
-        let (outcome, needs_confirmation) = match result {
+        let outcome = match result {
             ExecutionResult::Fresh(update) => {
                 self.apply_and_replicate(update);
-                (update.outcome, true)
+                update.outcome
             }
-            ExecutionResult::Duplicate(outcome) => (outcome, self.config.rules.waits_for_duplicate()),
+            // The original may still be unconfirmed, so a retry waits like a new write.
+            ExecutionResult::Duplicate(outcome) => outcome,
             ExecutionResult::Stale => return None,
         };
 
         let up_to = self.replica.borrow().progress.position.index;
         self.make_durable(epoch, up_to);
-        if needs_confirmation {
-            self.wait_until_confirmed(epoch, up_to).await?;
-        }
+        self.wait_until_confirmed(epoch, up_to).await?;
         Some(outcome)
     }
 
@@ -128,6 +128,10 @@ impl PrimaryBackupNode {
         let Some(primary_state) = &volatile.primary_state else {
             return 0;
         };
-        self.config.rules.confirmed_count(self.config.policy, primary_state)
+        match self.config.policy {
+            ReplicationPolicy::Asynchronous => primary_state.durable,
+            ReplicationPolicy::Synchronous => primary_state.held_by_all(),
+            ReplicationPolicy::Lease => primary_state.held_by_majority(),
+        }
     }
 }

@@ -20,18 +20,18 @@
 //! * [`replica`]: values, sessions and progress.
 //! * `messages`: the messages between nodes.
 //! * `node`: the state of a process.
-//! * [`primary_state`]: the state of a primary.
+//! * `primary_state`: the state of a primary.
 //! * `replication`: keeps backups up to date.
 //! * `backup_role`: handles requests from the primary.
 //! * `takeover`: makes a node the primary.
 //! * `client_requests`: handles client requests.
-//! * [`safety_rules`]: the safety rules, which other crates can override to inject bugs.
+//! * [`safety_rules`]: the decisions that injected bugs override.
 
 mod backup_role;
 mod client_requests;
 mod messages;
 mod node;
-pub mod primary_state;
+mod primary_state;
 pub mod replica;
 mod replication;
 pub mod safety_rules;

@@ -33,7 +33,7 @@ struct UnconfirmedUpdate {
 }
 
 /// The state that a node keeps while it is primary.
-pub struct PrimaryState {
+pub(crate) struct PrimaryState {
     /// The epoch in which the node is primary.
     pub epoch: Epoch,
     /// The number of updates at the start of the epoch.
@@ -45,12 +45,10 @@ pub struct PrimaryState {
     log: VecDeque<Update>,
     unconfirmed: VecDeque<UnconfirmedUpdate>,
     backups: BTreeMap<HostId, BackupProgress>,
-    /// See [`PrimaryBackupRules::compares_epochs`](super::safety_rules::PrimaryBackupRules::compares_epochs).
-    compares_epochs: bool,
 }
 
 /// The data that a backup needs next.
-pub enum CatchUpPlan {
+pub(crate) enum CatchUpPlan {
     /// The updates, possibly none, that follow a position.
     Updates(UpdatePosition, Vec<Update>),
     /// The full state.
@@ -59,11 +57,7 @@ pub enum CatchUpPlan {
 
 impl PrimaryState {
     /// Creates the state of a primary that starts at `progress`.
-    pub fn new(
-        progress: &ReplicaProgress,
-        backups: impl Iterator<Item = HostId>,
-        compares_epochs: bool,
-    ) -> PrimaryState {
+    pub(crate) fn new(progress: &ReplicaProgress, backups: impl Iterator<Item = HostId>) -> PrimaryState {
         let base = progress.position;
         PrimaryState {
             epoch: progress.synced_epoch,
@@ -73,12 +67,11 @@ impl PrimaryState {
             log: VecDeque::new(),
             unconfirmed: VecDeque::new(),
             backups: backups.map(|backup| (backup, BackupProgress::default())).collect(),
-            compares_epochs,
         }
     }
 
     /// Appends an update with its key's previous value. `confirmed` is the number of confirmed updates.
-    pub fn append_update(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
+    pub(crate) fn append_update(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
         let settled = self.unconfirmed.partition_point(|earlier| earlier.index <= confirmed);
         self.unconfirmed.drain(..settled);
         self.unconfirmed.push_back(UnconfirmedUpdate {
@@ -96,7 +89,7 @@ impl PrimaryState {
 
     /// Returns the value that `key` had before its first unconfirmed update, or `None` if the key has no unconfirmed
     /// update.
-    pub fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
+    pub(crate) fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
         self.unconfirmed
             .iter()
             .find(|update| update.index > confirmed && update.key == key)
@@ -105,11 +98,7 @@ impl PrimaryState {
 
     /// Returns `true` if the retained history contains `position`.
     fn contains(&self, position: UpdatePosition) -> bool {
-        match self.position_at(position.index) {
-            Some(own) if self.compares_epochs => own == position,
-            Some(own) => own.index == position.index,
-            None => false,
-        }
+        self.position_at(position.index) == Some(position)
     }
 
     /// Returns the position with `index` in the retained history.
@@ -126,7 +115,7 @@ impl PrimaryState {
     }
 
     /// Returns the data to send to a backup.
-    pub fn catch_up_plan(&self, backup: HostId) -> CatchUpPlan {
+    pub(crate) fn catch_up_plan(&self, backup: HostId) -> CatchUpPlan {
         match self.backups.get(&backup).and_then(|backup| backup.position) {
             // Probe the backup's position with an empty message.
             None => CatchUpPlan::Updates(self.end(), Vec::new()),
@@ -139,7 +128,7 @@ impl PrimaryState {
     }
 
     /// Records that a backup has granted the lease until `until` on this node's clock.
-    pub fn record_grant(&mut self, backup: HostId, until: LocalTime) {
+    pub(crate) fn record_grant(&mut self, backup: HostId, until: LocalTime) {
         if let Some(progress) = self.backups.get_mut(&backup) {
             progress.granted_until = progress.granted_until.max(until);
         }
@@ -164,7 +153,7 @@ impl PrimaryState {
     }
 
     /// Records the progress that a backup reported when accepting a message.
-    pub fn record_progress(&mut self, backup: HostId, progress: &ReplicaProgress) {
+    pub(crate) fn record_progress(&mut self, backup: HostId, progress: &ReplicaProgress) {
         let is_in_history = self.contains(progress.position);
         let Some(known) = self.backups.get_mut(&backup) else {
             return;
@@ -187,20 +176,6 @@ impl PrimaryState {
 
     /// Returns the number of updates that a majority holds durably.
     pub(crate) fn held_by_majority(&self) -> u64 {
-        self.updates_held_by(self.majority())
-    }
-
-    /// Returns the size of a majority.
-    pub fn majority(&self) -> usize {
-        let node_count = self.backups.len() + 1;
-        node_count / 2 + 1
-    }
-
-    /// Returns the number of updates that at least `nodes` nodes hold durably.
-    ///
-    /// # Panics
-    /// Panics if `nodes` is zero or exceeds the size of the cluster.
-    pub fn updates_held_by(&self, nodes: usize) -> u64 {
         let mut held: Vec<u64> = self
             .backups
             .values()
@@ -208,7 +183,13 @@ impl PrimaryState {
             .chain([self.durable])
             .collect();
         held.sort_unstable();
-        held[held.len() - nodes]
+        held[held.len() - self.majority()]
+    }
+
+    /// Returns the size of a majority.
+    fn majority(&self) -> usize {
+        let node_count = self.backups.len() + 1;
+        node_count / 2 + 1
     }
 
     /// Returns the time on this node's clock at which the majority's lease expires. The primary's own grant never

@@ -54,7 +54,7 @@ pub struct Update {
     pub write: Option<Option<Value>>,
     /// The response to the command.
     pub outcome: Response,
-    /// The primary's wall-clock time. Correct rules do not depend on it.
+    /// The primary's wall-clock time. No decision depends on it.
     pub timestamp: WallTime,
 }
 
@@ -182,11 +182,6 @@ impl Replica {
     /// Returns the value of a key.
     pub fn get(&self, key: Key) -> Option<Value> {
         self.records.get(&key).and_then(|record| record.value)
-    }
-
-    /// Returns the primary's wall-clock time of the last write to a key.
-    pub fn timestamp(&self, key: Key) -> Option<WallTime> {
-        self.records.get(&key).map(|record| record.timestamp)
     }
 
     /// Evaluates a write command as if it were the next update in `epoch`, without changing the state.

@@ -1,25 +1,13 @@
-//! The protocol decisions on which safety depends, collected so that injected bugs can override them.
+//! The protocol decisions that injected bugs override. Safety depends on each of them.
 
-use super::ReplicationPolicy;
-use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica, Update};
 use schism_core::host::Host;
-use schism_core::kv::Value;
 use schism_core::systems::typed_rows::RowChange;
 use schism_core::trace::time::LocalTime;
 use std::time::Duration;
 
-/// The safety-critical decisions of a node. Every default implementation is the correct one.
+/// Safety-critical decisions of a node. Every default implementation is the correct one.
 pub trait PrimaryBackupRules {
-    /// Returns the number of updates that the primary may acknowledge and expose to reads.
-    fn confirmed_count(&self, policy: ReplicationPolicy, primary_state: &PrimaryState) -> u64 {
-        match policy {
-            ReplicationPolicy::Asynchronous => primary_state.durable,
-            ReplicationPolicy::Synchronous => primary_state.held_by_all(),
-            ReplicationPolicy::Lease => primary_state.held_by_majority(),
-        }
-    }
-
     /// Returns the time against which the primary checks its lease.
     fn now(&self, host: &Host) -> LocalTime {
         host.local_time()
@@ -52,27 +40,6 @@ pub trait PrimaryBackupRules {
     /// epoch that the node has promised.
     fn should_release(&self, promised: Epoch, released: Epoch) -> bool {
         promised == released
-    }
-
-    /// Returns the value that a read sees. `before` holds the value before the key's first unconfirmed update, if there
-    /// is one, and `latest` is the current value.
-    fn visible_value(&self, before: Option<Option<Value>>, latest: Option<Value>) -> Option<Value> {
-        before.unwrap_or(latest)
-    }
-
-    /// Returns `true` if a retried write must be confirmed before it is acknowledged, just like a new write.
-    fn waits_for_duplicate(&self) -> bool {
-        true
-    }
-
-    /// Returns `true` if two updates at the same index must also have the same epoch to match.
-    fn compares_epochs(&self) -> bool {
-        true
-    }
-
-    /// Applies the next update and returns the changes to write to disk.
-    fn apply(&self, replica: &mut Replica, update: &Update) -> Vec<RowChange> {
-        replica.apply(update)
     }
 
     /// Handles a delayed or duplicated update that the backup already has. The correct rule ignores it.

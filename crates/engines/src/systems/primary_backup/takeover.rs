@@ -155,7 +155,7 @@ impl PrimaryBackupNode {
         }
 
         let progress = self.replica.borrow().progress;
-        let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
+        let mut primary_state = PrimaryState::new(&progress, self.peers());
         for (peer, until) in grants.expiries {
             primary_state.record_grant(peer, until);
         }

@@ -4,7 +4,7 @@ use crate::systems::injected_bugs::Bug;
 use crate::systems::injected_bugs::raft::invariant_guards::{check_campaign, read_contiguous};
 use crate::systems::injected_bugs::raft::stale_caches::EntryCache;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{EntryPayload, LogIdOptionExt, Membership, OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, Membership, OptionalSend, RaftLogReader};
 use schism_core::host::{Host, lock};
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::state_types::{RaftPersistentState, RaftStateChange};
@@ -20,12 +20,6 @@ use std::time::Duration;
 
 /// The delay before an unsynced vote is written back, for [`Bug::VoteNotSynced`].
 const WRITEBACK_DELAY: Duration = Duration::from_secs(5);
-/// The flush timeout of an append, for [`Bug::FlushTimeoutIgnored`].
-const APPEND_FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
-/// The flush timeout of a vote, for [`Bug::VoteTimeoutIgnored`].
-const VOTE_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
-/// The number of entries per log segment, for [`Bug::ClosedSegmentNotSynced`].
-const SEGMENT_ENTRIES: u64 = 64;
 /// The number of extra entries purged, for [`Bug::PurgePastSnapshot`].
 const EXTRA_PURGED_ENTRIES: u64 = 2 * LOGS_KEPT_AFTER_SNAPSHOT;
 
@@ -98,38 +92,6 @@ impl BuggyLogStore {
             queue.push(RaftStateChange::Vote(vote));
         });
     }
-
-    async fn save_vote_with_timeout(&mut self, vote: &Vote) -> io::Result<()> {
-        // Bug: a timeout is treated as success, although the vote is only queued.
-        let host = self.host.clone();
-        tokio::select! {
-            biased;
-            saved = self.save_vote_and_wait(vote) => saved,
-            () = host.sleep(VOTE_FLUSH_TIMEOUT) => Ok(()),
-        }
-    }
-
-    /// Starts a flush, and invokes `callback` when it completes or times out.
-    fn flush_with_timeout(&self, callback: IOFlushed<TypeConfig>) {
-        let host = self.host.clone();
-        let queue = self.queue.clone();
-        self.host.spawn(async move {
-            // Bug: a timeout is treated as success.
-            let result = tokio::select! {
-                biased;
-                flushed = queue.flushed() => flushed,
-                () = host.sleep(APPEND_FLUSH_TIMEOUT) => Ok(()),
-            };
-            callback.io_completed(result);
-        });
-    }
-
-    /// Returns `true` if the bug reports this append as durable before it is synced.
-    fn skips_sync(&self, entries: &[Entry]) -> bool {
-        let closes_segment = |entry: &Entry| entry.log_id.index % SEGMENT_ENTRIES == SEGMENT_ENTRIES - 1;
-        self.bug == Bug::AcknowledgedBeforeSync
-            || (self.bug == Bug::ClosedSegmentNotSynced && entries.iter().any(closes_segment))
-    }
 }
 
 impl RaftLogReader<TypeConfig> for BuggyLogStore {
@@ -198,7 +160,6 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
                 self.save_vote_later(*vote);
                 Ok(())
             }
-            Bug::VoteTimeoutIgnored => self.save_vote_with_timeout(vote).await,
             _ => self.save_vote_and_wait(vote).await,
         }
     }
@@ -216,36 +177,24 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        let has_faulty_flush = self.skips_sync(&entries) || self.bug == Bug::FlushTimeoutIgnored;
-        if !has_faulty_flush {
+        if self.bug != Bug::AcknowledgedBeforeSync {
             return self.inner.append(entries, callback).await;
         }
 
+        let entries: Vec<Entry> = entries.into_iter().collect();
         self.queue.push(RaftStateChange::Append(entries.clone()));
         lock(&self.disk)
             .log
             .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
 
-        match self.bug {
-            Bug::FlushTimeoutIgnored => self.flush_with_timeout(callback),
-            // Bug: the entries are reported as durable before the flush completes.
-            Bug::AcknowledgedBeforeSync => {
-                self.queue.flush(|_| ());
-                callback.io_completed(Ok(()));
-            }
-            // Bug: the entries are reported as durable without any flush.
-            _ => callback.io_completed(Ok(())),
-        }
+        // Bug: the entries are reported as durable before the flush completes.
+        self.queue.flush(|_| ());
+        callback.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        if self.bug != Bug::TruncationLost {
-            return self.inner.truncate_after(last).await;
-        }
-        lock(&self.disk).log.split_off(&last.next_index());
-        Ok(())
+        self.inner.truncate_after(last).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {

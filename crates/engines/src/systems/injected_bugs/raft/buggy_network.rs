@@ -29,12 +29,7 @@ use tokio::sync::oneshot;
 const ENTRIES_PER_READ: usize = 8;
 
 /// The bugs for which [`rewrite_rpc`] changes requests.
-pub(crate) const REWRITING_BUGS: [Bug; 4] = [
-    Bug::TruncatedFrameAccepted,
-    Bug::CommitPastMatch,
-    Bug::VoteIgnoresLog,
-    Bug::VoteComparesLength,
-];
+pub(crate) const REWRITING_BUGS: [Bug; 3] = [Bug::TruncatedFrameAccepted, Bug::CommitPastMatch, Bug::VoteIgnoresLog];
 
 /// Rewrites an incoming RPC so that the correct implementation behaves as if it had `bug`. Returns `None` if the RPC
 /// cannot be decoded.
@@ -58,13 +53,6 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState
         // Bug: the candidate's log always appears up to date (Raft paper, section 5.4.1).
         (Bug::VoteIgnoresLog, MessageKind::Vote) => edit_request(&incoming, |call: &mut VoteCall| {
             call.request.last_log_id = Some(LogId::new(call.request.vote.leader_id, u64::MAX));
-        })?,
-        // Bug: the candidate's last entry is relabelled with the term of the election, so the voter never rejects the
-        // log because of an old term.
-        (Bug::VoteComparesLength, MessageKind::Vote) => edit_request(&incoming, |call: &mut VoteCall| {
-            if let Some(last) = &mut call.request.last_log_id {
-                last.leader_id = call.request.vote.leader_id;
-            }
         })?,
 
         _ => return Some(incoming),

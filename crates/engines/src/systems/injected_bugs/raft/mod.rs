@@ -17,30 +17,30 @@ pub(crate) mod invariant_guards;
 pub(crate) mod stale_caches;
 
 use crate::systems::injected_bugs::Bug;
-use crate::systems::injected_bugs::buggy_database::open;
 use buggy_client_service::{BuggyService, LocalState};
 use buggy_log_store::BuggyLogStore;
 use buggy_network::BuggyNetwork;
 use buggy_state_machine::BuggyStateMachine;
-use openraft::Vote;
+use schism_core::disk::block_device::MemoryDevice;
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::systems::row_database::Database;
+use schism_core::systems::row_database::{Database, DatabaseOpenError};
 use schism_core::systems::{
     Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::{HostId, MessageKind};
-use schism_kv::raft::client_requests::RaftClientService;
+use schism_kv::raft::RaftCluster;
+use schism_kv::raft::client_requests::{RaftClientService, ReadMode};
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::node::{RaftClusterConfig, RaftNode, SharedNodeState, start_raft};
 use schism_kv::raft::state_machine::KvStateMachine;
-use schism_kv::raft::state_types::{RaftPersistentState, RaftStateChange};
+use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Raft, TypeConfig};
-use schism_kv::raft::{RaftCluster, RaftVariant};
 use schism_kv::storage::bootstrap::Incarnation;
 use schism_kv::storage::durability_probe::durability_probe;
-use schism_kv::storage::write_queue::{FlushFailurePolicy, WriteQueue};
+use schism_kv::storage::state_types::EngineTypes;
+use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::storage::{disk_layout, node_supervisor};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -60,7 +60,7 @@ impl BuggyRaftCluster {
     /// Panics under the same conditions as [`RaftCluster::new`].
     pub(crate) fn new(deployment: &Deployment, bug: Bug) -> BuggyRaftCluster {
         BuggyRaftCluster {
-            cluster: RaftCluster::new(deployment, RaftVariant::default()),
+            cluster: RaftCluster::new(deployment, ReadMode::ReadIndex),
             bug,
         }
     }
@@ -102,33 +102,16 @@ struct BuggyNode {
     bug: Bug,
 }
 
-/// Applies recovery bugs to the vote and the commit index that were loaded from disk.
-fn inject_recovery_bug(disk: &mut RaftPersistentState, bug: Bug) {
-    match bug {
-        Bug::RaftAmnesia => disk.vote = None,
-        Bug::TermFromLog => {
-            // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which
-            // the node has received no entries.
-            disk.vote = disk
-                .last_position()
-                .map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
-        }
-        // Bug: the whole log is treated as committed. Its last entries may exist on no other node, so the next leader
-        // may overwrite them.
-        Bug::WholeLogCommitted => disk.committed = disk.last_position(),
-        _ => {}
+/// Opens the database on the host's disk.
+fn open_database(config: &RaftClusterConfig, host: &Host, bug: Bug) -> Result<Database, DatabaseOpenError> {
+    if bug != Bug::BlankStart {
+        return Database::open_with_slack(host.disk(), TypeConfig::FORMAT, config.journal_slack_bytes);
     }
-}
 
-fn write_queue(host: &Host, database: Database, bug: Bug) -> WriteQueue<RaftStateChange> {
-    let failure_policy = if bug == Bug::SyncErrorIgnored {
-        FlushFailurePolicy::Ignore
-    } else {
-        FlushFailurePolicy::Stop
-    };
-    WriteQueue::new(host.clone(), database, disk_layout::write_changes)
-        .with_failure_policy(failure_policy)
-        .with_probe(durability_probe(host))
+    // Bug: the node falls back to an empty database. This models a volume that is not mounted, so that its mount point
+    // appears as an empty directory.
+    disk_layout::open_database::<TypeConfig>(host.disk())
+        .or_else(|_| disk_layout::open_database::<TypeConfig>(MemoryDevice::default()))
 }
 
 /// Starts a node in the same way as the correct store, but with `bug` injected.
@@ -138,7 +121,7 @@ async fn start(
     shared: &SharedNodeState,
     bug: Bug,
 ) -> Result<Rc<BuggyNode>, Box<dyn Error>> {
-    let database = open::<TypeConfig>(host, config.journal, bug)?;
+    let database = open_database(config, host, bug)?;
     let (mut disk, stored_state): (RaftPersistentState, _) = disk_layout::load_node_state(&database)?;
     let incarnation = match bug {
         // Bug: the node keeps its ID although its data is missing.
@@ -147,23 +130,23 @@ async fn start(
             .bootstrap
             .load_or_create_incarnation(host, &database, &mut disk)?,
     };
-    inject_recovery_bug(&mut disk, bug);
-    let recovered = buggy_state_machine::recover(stored_state, &disk, config, bug);
+    if bug == Bug::RaftAmnesia {
+        disk.vote = None;
+    }
 
     // Each buggy component wraps the correct one.
     let disk = Arc::new(Mutex::new(disk));
-    let queue = write_queue(host, database, bug);
-    let correct_log = LogStore::new(disk.clone(), Some(queue.clone()));
+    let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
+    let correct_log = LogStore::new(disk.clone(), queue.clone());
     let log = BuggyLogStore::new(correct_log, host.clone(), disk.clone(), queue.clone(), bug);
 
-    let correct_machine = KvStateMachine::new(host.clone(), recovered, disk.clone(), Some(queue.clone()))
-        .with_options(config.state_machine);
+    let correct_machine =
+        KvStateMachine::new(host.clone(), stored_state, disk.clone(), queue).with_options(config.state_machine);
     let applied_state = correct_machine.shared_state();
     *lock(&shared.applied_state) = Some(applied_state.clone());
-    let buggy_machine = BuggyStateMachine::new(correct_machine, host.clone(), disk.clone(), queue, config, bug);
+    let buggy_machine = BuggyStateMachine::new(correct_machine, host.clone(), config, bug);
     let local_state = LocalState {
         disk: disk.clone(),
-        machine: applied_state.clone(),
         values: buggy_machine.value_cache(),
     };
 

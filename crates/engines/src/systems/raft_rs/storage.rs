@@ -184,8 +184,6 @@ pub(crate) struct RaftRsStorage {
     pub disk: Arc<Mutex<Disk>>,
     /// The state machine.
     pub machine: Arc<Mutex<Machine>>,
-    /// Builds a snapshot of the state machine.
-    pub build_snapshot: fn(&Machine) -> Result<StoredSnapshot, postcard::Error>,
 }
 
 /// Converts a stored snapshot to a raft-rs snapshot.
@@ -277,7 +275,7 @@ impl Storage for RaftRsStorage {
             return Ok(to_raft_snapshot(latest));
         }
 
-        match (self.build_snapshot)(&lock(&self.machine)) {
+        match lock(&self.machine).snapshot() {
             Ok(built) if is_usable(&built) => Ok(to_raft_snapshot(&built)),
             _ => Err(StorageError::SnapshotTemporarilyUnavailable.into()),
         }

@@ -1,6 +1,6 @@
-//! Carries an engine's one-way messages over the host's request-response transport.
+//! Carries the one-way messages of raft-rs over the host's request-response transport.
 //!
-//! A message that starts an exchange is sent as a request. The response contains all messages that the receiving engine
+//! A message that starts an exchange is sent as a request. The response contains all messages that the receiving node
 //! sends back before processing its next batch of input. A node therefore sends the same number of frames as an
 //! RPC-based node, and the transport can detect a broken connection from a missing response.
 
@@ -30,7 +30,7 @@ impl MessageClass {
     }
 }
 
-/// A message from the engine to a peer.
+/// A message from raft-rs to a peer.
 pub(crate) struct OutgoingMessage {
     /// The destination node.
     pub to: HostId,
@@ -50,12 +50,10 @@ impl OutgoingMessage {
     }
 }
 
-/// A network input for the engine.
+/// A network input for raft-rs.
 pub(crate) enum NetworkInput {
     /// A message from a peer.
     Message {
-        /// The sender.
-        from: HostId,
         /// The encoded message.
         bytes: Vec<u8>,
     },
@@ -76,14 +74,14 @@ struct Caller {
     reply: oneshot::Sender<Vec<u8>>,
 }
 
-/// The message queues between a node's network tasks and its engine.
+/// The message queues between a node's network tasks and raft-rs.
 pub(crate) struct Mailbox {
     host: Host,
     /// The timeout for outgoing calls.
     call_timeout: Duration,
     inputs: RefCell<Vec<NetworkInput>>,
     callers: RefCell<Vec<Caller>>,
-    /// Notified when the engine has work to do.
+    /// Notified when raft-rs has work to do.
     wake: Notify,
     is_closed: Cell<bool>,
 }
@@ -101,12 +99,12 @@ impl Mailbox {
         })
     }
 
-    /// Waits until the engine has work to do.
+    /// Waits until raft-rs has work to do.
     pub(crate) async fn wait_for_work(&self) {
         self.wake.notified().await;
     }
 
-    /// Signals that the engine has work to do.
+    /// Signals that raft-rs has work to do.
     pub(crate) fn wake(&self) {
         self.wake.notify_one();
     }
@@ -123,7 +121,7 @@ impl Mailbox {
         self.is_closed.get()
     }
 
-    /// Queues a peer's request and waits until the engine has processed it. Returns the response, or `None` if the
+    /// Queues a peer's request and waits until raft-rs has processed it. Returns the response, or `None` if the
     /// mailbox is closed.
     pub(crate) async fn receive(&self, incoming: RpcRequest) -> Option<Vec<u8>> {
         if self.is_closed() {
@@ -136,7 +134,6 @@ impl Mailbox {
             reply,
         });
         self.inputs.borrow_mut().push(NetworkInput::Message {
-            from: incoming.from,
             bytes: incoming.payload,
         });
         self.wake();
@@ -182,7 +179,7 @@ impl Mailbox {
             has_response: messages.is_some(),
         });
         for bytes in messages.unwrap_or_default() {
-            inputs.push(NetworkInput::Message { from: peer, bytes });
+            inputs.push(NetworkInput::Message { bytes });
         }
         self.wake();
     }

@@ -26,11 +26,6 @@ impl PendingRequest {
         let _ = self.reply_to.send(encode(reply));
     }
 
-    /// Responds that the command may or may not take effect.
-    pub(crate) fn respond_indeterminate(self) {
-        self.respond(&ClientReply::Unknown);
-    }
-
     /// Rejects the command, guaranteeing that it will not take effect. `hint` names the likely leader.
     pub(crate) fn reject(self, hint: Option<HostId>) {
         self.respond(&ClientReply::Refused { hint });
@@ -44,7 +39,7 @@ pub(crate) struct PendingProposals {
 }
 
 impl PendingProposals {
-    /// Registers a request whose command was passed to the engine.
+    /// Registers a request whose command was passed to raft-rs.
     pub(crate) fn insert(&mut self, request: PendingRequest) {
         self.proposed
             .entry(request.command.request_id)
@@ -66,12 +61,12 @@ impl PendingProposals {
         }
     }
 
-    /// Passes every pending request to `respond`. Called when the node loses leadership and can no longer learn the
-    /// outcomes.
-    pub(crate) fn abandon(&mut self, respond: fn(PendingRequest)) {
+    /// Responds to every pending request with an unknown outcome, because another leader may still commit its command.
+    /// Called when the node loses leadership.
+    pub(crate) fn abandon(&mut self) {
         let proposed = std::mem::take(&mut self.proposed);
         for request in proposed.into_values().flatten() {
-            respond(request);
+            request.respond(&ClientReply::Unknown);
         }
     }
 }

@@ -1,15 +1,14 @@
 //! A raft-rs instance with its storage and `Ready` loop. State is persisted, sent and applied in the order required by
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
-use super::RaftRsNodeConfig;
-use super::behaviour_overrides::RaftRsHooks;
+use super::datagram_link::DatagramLink;
 use super::message_codec::{self, LeadersByTerm};
+use super::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
 use super::storage::{
     Change, Disk, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
 };
 use super::trace_recorder::{TraceRecorder, host_id};
-use crate::systems::engines::datagram_link::DatagramLink;
-use crate::systems::engines::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
+use super::{RaftRsNodeConfig, RaftRsVariant};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{INVALID_ID, RawNode, ReadState, Ready, SnapshotStatus, StateRole};
@@ -46,7 +45,7 @@ pub(crate) struct Replica {
     pub state: RaftRsStorage,
     queue: WriteQueue<Change>,
     link: Option<Rc<DatagramLink>>,
-    hooks: RaftRsHooks,
+    variant: RaftRsVariant,
     leaders: LeadersByTerm,
     pub recorder: TraceRecorder,
     tick: Duration,
@@ -106,7 +105,7 @@ impl Replica {
         let mut recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
         recorder.record_startup(&node_config.initial_members, disk.last_position(), applied);
         // Unlike the paper, raft-rs keeps its commit index across restarts.
-        if node_config.hooks.follows_paper
+        if node_config.variant.follows_paper()
             && let Some(committed) = disk.log.get(&raw.raft.raft_log.committed)
         {
             recorder.record_commit(committed.at);
@@ -119,7 +118,7 @@ impl Replica {
             state,
             queue,
             link,
-            hooks: node_config.hooks,
+            variant: node_config.variant,
             leaders,
             recorder,
             tick: node_config.tick,
@@ -144,7 +143,7 @@ impl Replica {
     fn prepare_first_election(&mut self, members: &Members) -> raft::Result<()> {
         let is_first = members.voters.first() == Some(&self.raw.raft.id);
 
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             // In the paper, only a timeout starts an election, so the first node gets the shortest one. The others get
             // one from the upper half of the range.
             let half = self.election_ticks.len().div_ceil(2);
@@ -268,7 +267,7 @@ impl Replica {
             self.leaders.insert(raft.term, self.host.id());
         }
         self.recorder.record_role(raft.state, raft.term);
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             self.recorder.record_election_timer(raft, self.ticks, self.tick);
         }
     }
@@ -283,11 +282,7 @@ impl Replica {
             role: raft.state,
             leader: raft.leader_id,
         };
-        let needs_sample = match self.timeout_state {
-            None => true,
-            Some(previous) => previous != state && !self.hooks.has_fixed_election_timeout,
-        };
-        if needs_sample {
+        if self.timeout_state != Some(state) {
             let offset = self.host.random_below(self.election_ticks.len() as u64);
             self.timeout_ticks = self.election_ticks.start + offset as usize;
             self.timeout_state = Some(state);
@@ -315,7 +310,7 @@ impl Replica {
             self.compact().await?;
         }
 
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             self.recorder.record_progress(&self.raw.raft);
         }
         Ok(std::mem::take(&mut self.completed))
@@ -327,7 +322,7 @@ impl Replica {
 
         // A leader may send entries while it writes them (Raft dissertation, section 10.2.1). The paper's does not.
         let mut held_messages = Vec::new();
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             held_messages = ready.take_messages();
         } else {
             self.send_messages(ready.take_messages(), mailbox, batch);
@@ -376,7 +371,7 @@ impl Replica {
             self.recorder.record_truncate(from);
         }
         if ready.must_sync() {
-            self.sync().await?;
+            self.queue.flushed().await?;
         }
 
         self.recorder.record_append(&entries);
@@ -387,22 +382,13 @@ impl Replica {
         Ok(())
     }
 
-    /// Waits until all changes are durable.
-    async fn sync(&self) -> io::Result<()> {
-        if self.hooks.waits_for_disk {
-            return self.queue.flushed().await;
-        }
-        self.queue.flush(|_| ());
-        Ok(())
-    }
-
     fn enqueue(&self, change: Change) {
         self.queue.push(change);
     }
 
     /// Sends the messages as datagrams if the node has a link for them, and otherwise through `batch`.
     fn send_messages(&mut self, mut messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             // raft-rs broadcasts in the order of a hash map, which differs on 32-bit platforms such as WebAssembly.
             messages.sort_by_key(|message| message.to);
         }
@@ -438,13 +424,13 @@ impl Replica {
     /// its `votedFor`, which is [`HostId::WORLD`] until it votes.
     fn record_votes(&mut self, vote: Option<Vote>) {
         if let Some(Vote { term, candidate }) = vote
-            && (candidate != INVALID_ID || self.hooks.follows_paper)
+            && (candidate != INVALID_ID || self.variant.follows_paper())
         {
             self.recorder.record_vote(term, host_id(candidate));
         }
 
         let raft = &self.raw.raft;
-        if raft.leader_id != INVALID_ID && !self.hooks.follows_paper {
+        if raft.leader_id != INVALID_ID && !self.variant.follows_paper() {
             self.recorder.record_leader(raft.term, host_id(raft.leader_id));
         }
     }
@@ -515,14 +501,10 @@ impl Replica {
     }
 
     fn apply_entry(&mut self, entry: &StoredEntry, effects: &mut Effects) {
-        let command = entry.command();
-        if let Some(command) = &command {
-            (self.hooks.before_apply)(&mut lock(&self.state.machine), command);
-        }
         let result = lock(&self.state.machine).apply(entry.clone(), DEFAULT_MAX_SESSIONS, effects);
         self.recorder.record_apply(entry, result);
 
-        if let (Some(command), Some(result)) = (command, result) {
+        if let (Some(command), Some(result)) = (entry.command(), result) {
             let term = entry.at.term;
             self.completed.push(Completion::Command { command, result, term });
         }
@@ -609,7 +591,7 @@ impl Replica {
             return Ok(());
         }
 
-        let stored = (self.hooks.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
+        let stored = lock(&self.state.machine).snapshot().map_err(io::Error::other)?;
         lock(&self.state.disk).snapshot = Some(stored.clone());
         self.enqueue(Change::Snapshot(stored.clone()));
 

@@ -1,14 +1,12 @@
-//! Adapts raft-rs to the node's event loop: starts raft-rs from the state on disk and tracks client requests.
+//! Starts raft-rs from the state on disk, passes it the inputs of the node's event loop, and tracks client requests.
 
+use super::datagram_link::DatagramLink;
 use super::membership_changes::MembershipChanges;
+use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
+use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
 use super::replica::{Completion, Replica};
 use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
-use super::{RaftRsNodeConfig, commit_by_counting};
-use crate::systems::engines::cluster_nodes::StateMachineSlot;
-use crate::systems::engines::datagram_link::DatagramLink;
-use crate::systems::engines::node_event_loop::EngineDriver;
-use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
-use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
+use super::{RaftRsNodeConfig, RaftRsVariant, StateMachineSlot, commit_by_counting};
 use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::kv::{Op, Response};
@@ -47,7 +45,7 @@ impl PendingReads {
 /// The driver for one raft-rs process.
 pub(crate) struct RaftRsDriver {
     host: Host,
-    config: Rc<RaftRsNodeConfig>,
+    variant: RaftRsVariant,
     replica: Replica,
     pending: PendingProposals,
     reads: PendingReads,
@@ -61,19 +59,17 @@ impl RaftRsDriver {
     /// # Errors
     /// Returns an error if the storage cannot be read or raft-rs rejects the stored state.
     pub(crate) fn start(
-        config: &Rc<RaftRsNodeConfig>,
+        config: &RaftRsNodeConfig,
         host: &Host,
-        slot: &StateMachineSlot<RaftRs>,
+        slot: &StateMachineSlot,
         link: Option<Rc<DatagramLink>>,
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
-        let database = (config.hooks.open)(host)?;
-        let (disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
-        let mut disk = (config.hooks.recover)(disk);
+        let database = disk_layout::open_database::<RaftRs>(host.disk())?;
+        let (mut disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
         config.bootstrap[&host.id()].load_or_create_incarnation(host, &database, &mut disk)?;
 
-        let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
-            .with_failure_policy(config.hooks.flush_failure_policy)
-            .with_probe(durability_probe(host));
+        let queue =
+            WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
 
         // A node that has stored no membership yet starts with the initial one.
         if machine.membership.voters.is_empty() {
@@ -87,13 +83,12 @@ impl RaftRsDriver {
         let state = RaftRsStorage {
             disk: Arc::new(Mutex::new(disk)),
             machine: Arc::new(Mutex::new(machine)),
-            build_snapshot: config.hooks.snapshot,
         };
         *slot.borrow_mut() = Some(state.machine.clone());
 
         Ok(RaftRsDriver {
             host: host.clone(),
-            config: config.clone(),
+            variant: config.variant,
             replica: Replica::new(host, config, state, queue, link)?,
             pending: PendingProposals::default(),
             reads: PendingReads::default(),
@@ -138,8 +133,8 @@ impl RaftRsDriver {
     /// Responds to the requests that only a leader can complete.
     fn abandon_requests(&mut self) {
         // In the paper, a client gets no response until its entry is applied, which can still happen.
-        if !self.config.hooks.follows_paper {
-            self.pending.abandon(self.config.hooks.on_deposed);
+        if !self.variant.follows_paper() {
+            self.pending.abandon();
         }
         self.membership_changes.abandon();
 
@@ -148,12 +143,9 @@ impl RaftRsDriver {
             request.reject(hint);
         }
     }
-}
 
-impl EngineDriver for RaftRsDriver {
-    const HAS_ELECTION_FAULTS: bool = true;
-
-    fn apply_election_fault(&mut self, fault: ElectionFault) {
+    /// Starts an election or a leadership transfer.
+    pub(crate) fn apply_election_fault(&mut self, fault: ElectionFault) {
         match fault {
             ElectionFault::Timeout if self.replica.is_joining() => {}
             // raft-rs ignores the request if the node is leader or cannot campaign.
@@ -163,9 +155,10 @@ impl EngineDriver for RaftRsDriver {
         self.replica.after_step();
     }
 
-    fn handle_input(&mut self, input: NetworkInput) {
+    /// Handles a message from a peer or the completion of a call.
+    pub(crate) fn handle_input(&mut self, input: NetworkInput) {
         match input {
-            NetworkInput::Message { bytes, .. } => self.replica.receive(&bytes),
+            NetworkInput::Message { bytes } => self.replica.receive(&bytes),
             NetworkInput::CallCompleted {
                 peer,
                 kind,
@@ -174,18 +167,19 @@ impl EngineDriver for RaftRsDriver {
         }
     }
 
-    fn tick(&mut self) {
+    /// Advances the clock by one tick.
+    pub(crate) fn tick(&mut self) {
         self.replica.tick();
     }
 
-    fn handle_request(&mut self, request: PendingRequest) {
+    /// Handles a client request.
+    pub(crate) fn handle_request(&mut self, request: PendingRequest) {
         if !self.replica.is_leader() {
             return request.reject(self.replica.leader_hint());
         }
 
         match request.command.op {
-            Op::Get { .. } if self.config.hooks.confirms_reads => self.reads.new.push(request),
-            Op::Get { .. } => self.respond_to_read(request),
+            Op::Get { .. } => self.reads.new.push(request),
             _ => match self.replica.propose(&request.command) {
                 Ok(()) => self.pending.insert(request),
                 // The entry was not appended, so the command cannot take effect.
@@ -194,21 +188,27 @@ impl EngineDriver for RaftRsDriver {
         }
     }
 
-    fn change_members(&mut self, change: MembershipChange, reply_to: ResponseSender) {
+    /// Handles a request to change the members.
+    pub(crate) fn change_members(&mut self, change: MembershipChange, reply_to: ResponseSender) {
         self.membership_changes
             .propose(&mut self.replica, change.members, reply_to);
     }
 
-    async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
+    /// Persists, sends and applies everything that results from the inputs so far.
+    ///
+    /// # Errors
+    /// Returns an error if a disk operation fails. The process must then exit.
+    pub(crate) async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
         self.confirm_reads();
         self.completed = self.replica.process_ready(mailbox, batch).await?;
-        if self.config.hooks.commits_by_counting {
+        if self.variant == RaftRsVariant::PaperWithFigure8Bug {
             self.completed.extend(commit_by_counting::commit(&mut self.replica));
         }
         Ok(())
     }
 
-    fn respond_to_clients(&mut self) {
+    /// Responds to the clients whose requests have completed.
+    pub(crate) fn respond_to_clients(&mut self) {
         for completion in std::mem::take(&mut self.completed) {
             match completion {
                 Completion::Command { command, result, term } => {

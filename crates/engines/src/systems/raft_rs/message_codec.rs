@@ -1,7 +1,7 @@
 //! Encodes, decodes, classifies and describes raft-rs messages.
 
+use super::peer_mailbox::MessageClass;
 use super::trace_recorder::host_id;
-use crate::systems::engines::peer_mailbox::MessageClass;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
 use schism_core::systems::wire_codec::{decode, encode};

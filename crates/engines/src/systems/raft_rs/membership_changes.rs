@@ -2,9 +2,9 @@
 //!
 //! A node that rejoins becomes a voter immediately: raft-rs supports learners but has no rule for promoting them.
 
+use super::pending_requests::ResponseSender;
 use super::replica::Replica;
 use super::trace_recorder::host_id;
-use crate::systems::engines::pending_requests::ResponseSender;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
 use schism_core::systems::wire_codec::encode;
 use schism_core::systems::{Members, ReconfigureResult};

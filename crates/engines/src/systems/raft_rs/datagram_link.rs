@@ -1,5 +1,5 @@
-//! Carries an engine's one-way messages as datagrams, so that each of them is one message in the trace and can be lost
-//! on its own. Only the `fast` simulator supports datagrams.
+//! Carries the one-way messages of raft-rs as datagrams, so that each of them is one message in the trace and can be
+//! lost on its own. Only the `fast` simulator supports datagrams.
 
 use super::peer_mailbox::{MessageClass, OutgoingMessage};
 use schism_core::host::Host;
@@ -14,7 +14,7 @@ const PORT: u16 = 2380;
 pub(crate) struct DatagramLink {
     host: Host,
     socket: DatagramSocket,
-    /// The message that the engine received last.
+    /// The message that raft-rs received last.
     received: Cell<Option<MessageId>>,
 }
 

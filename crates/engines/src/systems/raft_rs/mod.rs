@@ -1,4 +1,6 @@
-//! The store on raft-rs, TiKV's Raft implementation (the `raft` crate). The library provides only the consensus logic.
+//! The store on raft-rs, TiKV's Raft implementation (the `raft` crate). It uses the same commands, sessions, storage
+//! and clients as the store on openraft. The library performs no I/O: a node feeds it messages and ticks, persists its
+//! state, and sends its output.
 //!
 //! CheckQuorum and PreVote are enabled, as in TiKV. raft-rs samples election timeouts from an unseeded generator, so
 //! `replica` overrides each sample. The library is otherwise deterministic: its hash maps use a fixed hasher and it
@@ -9,33 +11,34 @@
 //! timers, `nextIndex` and `matchIndex`. `docs/reference/raft-paper.md` lists the differences from the paper that
 //! remain.
 //!
-//! * `driver`: adapts raft-rs to the node's event loop.
+//! * `node_event_loop`: the task that drives a node, and its request handlers.
+//! * `driver`: starts raft-rs and serves clients.
+//! * `pending_requests`: client requests that await a response.
 //! * `replica`: the `Ready` loop.
 //! * `storage`: the persistent state.
-//! * `behaviour_overrides`: the node behaviour that injected bugs override.
 //! * `commit_by_counting`: the bug of the Raft paper's figure 8.
-//! * `injected_bugs`: the hooks for each injected bug.
 //! * `membership_changes`: membership changes by joint consensus.
 //! * `message_codec`: message encoding, and the fields of messages for reports.
+//! * `peer_mailbox`: one-way messages over the host's RPC transport.
+//! * `datagram_link`: one-way messages as datagrams.
 //! * `trace_recorder`: trace events for the checkers.
 
-mod behaviour_overrides;
 mod commit_by_counting;
+mod datagram_link;
 mod driver;
-mod injected_bugs;
 mod membership_changes;
 mod message_codec;
+mod node_event_loop;
+mod peer_mailbox;
+mod pending_requests;
 mod replica;
 mod storage;
 mod trace_recorder;
 
-use crate::systems::effective_timeouts;
-use crate::systems::engines::cluster_nodes::{ClusterNodes, StateMachineSlot};
-use crate::systems::engines::datagram_link::DatagramLink;
-use crate::systems::injected_bugs::Bug;
-use behaviour_overrides::RaftRsHooks;
+use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
-use schism_core::host::Host;
+use node_event_loop::RaftRsNode;
+use schism_core::host::{Host, lock};
 use schism_core::kv::{Key, Value};
 use schism_core::systems::client_protocol;
 use schism_core::systems::{
@@ -44,16 +47,39 @@ use schism_core::systems::{
 };
 use schism_core::trace::HostId;
 use schism_kv::storage::bootstrap::BootstrapFlag;
+use schism_kv::storage::node_supervisor;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use storage::{Members, RaftRs};
+use storage::{Machine, Members};
 
 /// The number of raft-rs ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 10;
+
+/// A handle to the state machine of a node's most recent process.
+type StateMachineSlot = Rc<RefCell<Option<Arc<Mutex<Machine>>>>>;
+
+/// The protocol that the nodes follow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RaftRsVariant {
+    /// Raft with CheckQuorum, PreVote and a leader lease.
+    Production,
+    /// The Raft paper, as closely as raft-rs allows.
+    Paper,
+    /// Like `Paper`, but a leader takes every entry that is on a majority as committed, whatever the entry's term.
+    PaperWithFigure8Bug,
+}
+
+impl RaftRsVariant {
+    fn follows_paper(self) -> bool {
+        matches!(self, RaftRsVariant::Paper | RaftRsVariant::PaperWithFigure8Bug)
+    }
+}
 
 /// The configuration shared by all nodes of a raft-rs cluster.
 pub(crate) struct RaftRsNodeConfig {
@@ -70,7 +96,7 @@ pub(crate) struct RaftRsNodeConfig {
     snapshot_entries: u64,
     /// The number of entries that are retained in the log although a snapshot covers them.
     retained_entries: u64,
-    hooks: RaftRsHooks,
+    variant: RaftRsVariant,
 }
 
 impl RaftRsNodeConfig {
@@ -85,7 +111,7 @@ impl RaftRsNodeConfig {
             ..raft::Config::default()
         };
 
-        if self.hooks.follows_paper {
+        if self.variant.follows_paper() {
             raft::Config {
                 election_tick: self.election_ticks.start,
                 // One entry per message. Otherwise, a leader's no-op would accompany its entries of earlier terms, and the
@@ -113,61 +139,25 @@ impl RaftRsNodeConfig {
 /// A cluster of raft-rs nodes.
 pub(crate) struct RaftRsCluster {
     config: Rc<RaftRsNodeConfig>,
-    nodes: ClusterNodes<RaftRs>,
+    state_machines: BTreeMap<HostId, StateMachineSlot>,
 }
 
 impl RaftRsCluster {
     /// Creates a cluster in which every node of `deployment` is a voter.
-    pub(crate) fn new(deployment: &Deployment) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(deployment, RaftRsHooks::default())
-    }
+    pub(crate) fn new(deployment: &Deployment, variant: RaftRsVariant) -> RaftRsCluster {
+        let (election_min, election_max) = deployment.election_timeout;
 
-    /// Creates a cluster in which each process chooses its election timeout only once.
-    pub(crate) fn with_fixed_election_timeout(deployment: &Deployment) -> RaftRsCluster {
-        let hooks = RaftRsHooks {
-            has_fixed_election_timeout: true,
-            ..RaftRsHooks::default()
-        };
-        RaftRsCluster::with_hooks(deployment, hooks)
-    }
-
-    /// Creates a cluster that follows the Raft paper.
-    pub(crate) fn following_paper(deployment: &Deployment) -> RaftRsCluster {
-        let hooks = RaftRsHooks {
-            follows_paper: true,
-            ..RaftRsHooks::default()
-        };
-        RaftRsCluster::with_hooks(deployment, hooks)
-    }
-
-    /// Creates a cluster that follows the Raft paper, except that its leaders commit by counting replicas.
-    pub(crate) fn with_figure_8_bug(deployment: &Deployment) -> RaftRsCluster {
-        let hooks = RaftRsHooks {
-            follows_paper: true,
-            commits_by_counting: true,
-            ..RaftRsHooks::default()
-        };
-        RaftRsCluster::with_hooks(deployment, hooks)
-    }
-
-    /// Creates a cluster in which every node has `bug`.
-    ///
-    /// # Panics
-    /// Panics if `bug` has not been ported to raft-rs.
-    pub(crate) fn with_bug(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(deployment, injected_bugs::hooks_for(bug))
-    }
-
-    fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
-        let lease = if hooks.follows_paper {
+        // An openraft follower refuses to vote for the longest election timeout after its leader's last message, and
+        // starts its own timeout only then (`src/engine/engine_config.rs:60` and `src/engine/engine_impl.rs:1154` in
+        // 0.10.2). With the same lease, a scenario's timeouts mean the same for both libraries.
+        let lease = if variant.follows_paper() {
             Duration::ZERO
         } else {
-            effective_timeouts::leader_lease(deployment)
+            election_max
         };
 
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
-        let (election_min, election_max) = deployment.election_timeout;
         let min_ticks = ticks(election_min);
         // raft-rs rejects an empty range.
         let max_ticks = ticks(election_max).max(min_ticks + 1);
@@ -188,11 +178,14 @@ impl RaftRsCluster {
             call_timeout: election_min,
             snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
             retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
-            hooks,
+            variant,
         };
         RaftRsCluster {
             config: Rc::new(config),
-            nodes: ClusterNodes::new(deployment),
+            state_machines: deployment
+                .nodes()
+                .map(|node| (node, StateMachineSlot::default()))
+                .collect(),
         }
     }
 }
@@ -210,7 +203,7 @@ impl Cluster for RaftRsCluster {
             deduplicates_requests: true,
             capabilities: SystemCapabilities::ALL,
             observability: Observability::AppliedLog,
-            executor: if self.config.hooks.follows_paper {
+            executor: if self.config.variant.follows_paper() {
                 ExecutorRequirement::Fast
             } else {
                 ExecutorRequirement::Any
@@ -222,21 +215,25 @@ impl Cluster for RaftRsCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
+        let slot = self.state_machines[&host.id()].clone();
 
         // The link outlives a restart after a storage failure, because its socket stays bound.
         let link = OnceCell::new();
-        let start = move |host: &Host, slot: &StateMachineSlot<RaftRs>| {
-            if config.hooks.follows_paper {
+        let start_node = async move |host: &Host| -> Result<_, Box<dyn Error>> {
+            if config.variant.follows_paper() {
                 link.get_or_init(|| DatagramLink::start(host));
             }
-            RaftRsDriver::start(&config, host, slot, link.get().cloned())
+            let driver = RaftRsDriver::start(&config, host, &slot, link.get().cloned())?;
+            Ok(RaftRsNode::new(host, &config, driver))
         };
-        self.nodes
-            .process(host, self.config.tick, self.config.call_timeout, start)
+        Box::pin(node_supervisor::supervise(host, start_node))
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
-        Some(self.nodes.values(node))
+        match &*self.state_machines[&node].borrow() {
+            Some(machine) => Some(lock(machine).store.values().clone()),
+            None => Some(BTreeMap::new()),
+        }
     }
 }
 
