@@ -5,7 +5,7 @@ import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { formatList } from "#viewer/format.mjs";
 import { renderFigure } from "./figure.mjs";
 
-const CHARTS = { "failover-time": chartFailoverTime, mutants: chartMutants, "replication-designs": chartDesigns };
+const CHARTS = { mutants: chartMutants, "replication-designs": chartDesigns };
 
 /** Returns the contents of the files, by path. */
 export function drawResults() {
@@ -37,28 +37,6 @@ function splitRow(line) {
 function parseCount(text) {
   if (!/^\d+$/.test(text)) throw new Error(`a table has "${text}" instead of a number; update ${import.meta.filename}`);
   return Number(text);
-}
-
-function chartFailoverTime(page) {
-  const outages = readCells(page, "Longest outage").map(({ row, text }) => {
-    const [medianMs, maximumMs] = text.split(" / ").map(parseCount);
-    return { system: row, median: medianMs / 1000, maximum: maximumMs / 1000 };
-  });
-  const describe = ({ median, maximum }) => `${median.toFixed(1)} s / ${maximum.toFixed(1)} s`;
-
-  return {
-    heading: "Outage after the leader crashes: median (dark) and maximum (light)",
-    height: 50 + 36 * outages.length,
-    marginLeft: 165,
-    marginRight: 100,
-    x: { label: "seconds" },
-    y: { label: null, tickSize: 0, padding: 0.3, domain: outages.map(({ system }) => system) },
-    marks: [
-      Plot.barX(outages, { x: "maximum", y: "system", fill: THEME.accent, fillOpacity: 0.3 }),
-      Plot.barX(outages, { x: "median", y: "system", fill: THEME.accent }),
-      Plot.text(outages, { x: "maximum", y: "system", text: describe, textAnchor: "start", dx: 8 }),
-    ],
-  };
 }
 
 function chartMutants(page) {

@@ -1,4 +1,4 @@
-//! The `schism` command, with all subcommands and all systems. It implements `check`, `export`, `table` and `doctor` itself.
+//! The `schism` command, with all subcommands and all systems. It implements `check`, `export` and `doctor` itself.
 //!
 //! `cargo run` starts the smaller executable of the root package, which hands over to this one when it needs to.
 
@@ -8,7 +8,6 @@ mod export;
 mod history_input;
 #[cfg(not(target_os = "linux"))]
 mod linux_only;
-mod table;
 
 use clap::Subcommand;
 use schism_commands::help::example;
@@ -23,9 +22,6 @@ enum Command {
     /// Convert a history to a format that other checkers read.
     #[command(after_help = example("export history.jsonl --to jepsen"))]
     Export(export::ExportArgs),
-    /// Compare systems across the scenarios listed in a table file.
-    #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
-    Table(table::TableArgs),
     /// Check that this machine can run unmodified programs, and print the remedy if not.
     #[command(after_help = example("doctor real"))]
     Doctor(doctor::DoctorArgs),
@@ -46,7 +42,6 @@ impl CliExtension for Command {
         match self {
             Command::Check(command) => command.run(terminal),
             Command::Export(command) => command.run(terminal),
-            Command::Table(command) => command.run(terminal),
             Command::Doctor(command) => command.run(terminal),
             Command::Classroom(command) => command.run(terminal),
             Command::Course(command) => command.run(terminal),

@@ -18,13 +18,12 @@ use std::process::{self, ExitCode};
 use std::sync::OnceLock;
 
 /// The name and description of each subcommand that the complete executable adds.
-const OTHER_SUBCOMMANDS: [(&str, &str); 8] = [
+const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
     (
         "check",
         "Check histories from any system for linearizability, and explain violations",
     ),
     ("export", "Convert a history to a format that other checkers read"),
-    ("table", "Compare systems across the scenarios listed in a table file"),
     (
         "doctor",
         "Check that this machine can run unmodified programs, and print the remedy if not",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 const EXAMPLE_HEADING: &str = "Example:\n  ";
 
 /// The subcommands in the order of the help, with the common ones first.
-const COMMAND_ORDER: [&str; 17] = [
+const COMMAND_ORDER: [&str; 16] = [
     "run",
     "compare",
     "sweep",
@@ -22,7 +22,6 @@ const COMMAND_ORDER: [&str; 17] = [
     "lesson",
     "course",
     "partitions",
-    "table",
     "real",
     "export",
     "doctor",

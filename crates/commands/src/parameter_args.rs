@@ -56,7 +56,7 @@ impl ParameterArgs {
     ///
     /// # Errors
     /// Returns an error if [`ParameterArgs::apply_to_names`] would, or if a file does not declare a parameter.
-    pub fn apply(&self, systems: &[System]) -> Result<Vec<System>, CliError> {
+    pub(crate) fn apply(&self, systems: &[System]) -> Result<Vec<System>, CliError> {
         if self.assignments.is_empty() {
             return Ok(systems.to_vec());
         }

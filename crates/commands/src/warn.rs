@@ -12,7 +12,7 @@ pub fn warn(text: &str) {
 }
 
 /// Prints a warning if two nodes of `settings` are too far apart for `system` to replicate between them.
-pub fn warn_about_latency(settings: &RunSettings, system: System) {
+pub(crate) fn warn_about_latency(settings: &RunSettings, system: System) {
     let Some(timeout) = system.instantiate(settings).cluster.properties().max_round_trip else {
         return;
     };

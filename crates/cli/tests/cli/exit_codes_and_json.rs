@@ -76,11 +76,20 @@ fn exit_code_reflects_result() {
         (exit::OK, "compare brief.toml"),
         (exit::VIOLATION, "compare unexpected.toml"),
         (exit::USAGE, ""),
+        (exit::USAGE, "table designs.toml"),
     ] {
         let output = dir.run(arguments);
         assert_eq!(output.code, code, "schism {arguments}\n{}{}", output.out, output.err);
         let has_result = code != exit::USAGE;
         assert_eq!(output.err.is_empty(), has_result, "schism {arguments}: {}", output.err);
+    }
+}
+
+#[test]
+fn scenario_expectations_name_known_systems() {
+    schism_engines::systems::register_systems();
+    for (name, text) in schism_core::scenario::built_in_sources() {
+        schism_core::scenario::RunInput::parse(name, text, Some(&schism_core::run::System::names())).unwrap();
     }
 }
 

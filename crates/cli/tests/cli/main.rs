@@ -21,6 +21,5 @@ mod replay;
 mod replay_batch;
 mod shrink;
 mod sweep;
-mod table;
 mod test_dir;
 mod transcript;

@@ -10,7 +10,7 @@ const MAX_NAME_WIDTH: usize = 40;
 #[test]
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
-    let commands = "list run compare present sweep fuzz replay shrink check export table doctor";
+    let commands = "list run compare present sweep fuzz replay shrink check export doctor";
     let mut all = LISTS.map(String::from).to_vec();
     all.push("--help".into());
     all.extend(commands.split(' ').map(|command| format!("{command} --help")));

@@ -194,17 +194,6 @@ fn parameters_are_part_of_the_name_in_every_command() {
         exit::VIOLATION,
         "seed 0: ",
     );
-
-    let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
-                 systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
-    std::fs::write(dir.path().join("store/table.toml"), table).unwrap();
-    assert_prints(&dir, "table store/table.toml --format json", exit::OK, &broken);
-    assert_prints(
-        &dir,
-        &format!("table store/table.toml --systems {SYSTEM} --format json"),
-        exit::OK,
-        r#""anomalies":{}"#,
-    );
 }
 
 #[test]
