@@ -135,7 +135,7 @@ impl ReplayEntry {
             return Some("the run is not deterministic: two replays differ");
         }
         if self.result == ReplayStatus::Diverged && self.divergence == Divergence::UnknownDigest {
-            return Some("the recording has no digest of this version; `replay --update` adds one");
+            return Some("the recording has no digest; `replay --update` adds one");
         }
 
         let was_replayed_twice = self.is_deterministic.is_some();

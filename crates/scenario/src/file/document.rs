@@ -151,7 +151,7 @@ impl<'a> TomlDocument<'a> {
     /// Returns an error if the document is too large, is not valid TOML, or does not have the supported `version`.
     pub fn parse(&self) -> Result<Spanned<DeTable<'a>>, ScenarioError> {
         let root = self.parse_any_version()?;
-        self.version(root.get_ref(), FORMAT_VERSION)?;
+        self.check_version(root.get_ref(), FORMAT_VERSION)?;
         Ok(root)
     }
 
@@ -196,9 +196,9 @@ impl<'a> TomlDocument<'a> {
         Err(ScenarioError::without_location(self.file, problem, help))
     }
 
-    /// Returns the `version` field, which must be between 1 and `latest`.
-    pub(super) fn version(&self, root: &DeTable, latest: u64) -> Result<u64, ScenarioError> {
-        let help = format!("this build supports version {latest}; write `version = {latest}`, or upgrade schism");
+    /// Checks that the `version` field is `supported`.
+    pub(super) fn check_version(&self, root: &DeTable, supported: u64) -> Result<(), ScenarioError> {
+        let help = format!("this build supports version {supported}; write `version = {supported}`, or upgrade schism");
         if root.is_empty() {
             return Err(self.error(0..0, "the file is empty", "start from a copy of a file in `sims/`"));
         }
@@ -208,7 +208,7 @@ impl<'a> TomlDocument<'a> {
 
         let number = compact_row_format::to_unsigned(version.get_ref());
         match number {
-            Some(number) if (1..=latest).contains(&number) => Ok(number),
+            Some(number) if number == supported => Ok(()),
             Some(number) => Err(self.error(version.span(), format!("unsupported format version {number}"), help)),
             None => Err(self.error(version.span(), "expected the version to be an integer", help)),
         }

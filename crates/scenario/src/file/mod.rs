@@ -2,7 +2,6 @@
 //!
 //! * `document`, `toml_deserializer`: TOML with errors that point to a line.
 //! * `parse`, `serialize`, `compact_row_format`: the two formats.
-//! * `version_1`: converts older recordings.
 //! * `validation`: the rules that the types do not express.
 
 pub(crate) mod compact_row_format;
@@ -12,7 +11,6 @@ mod parse;
 mod serialize;
 mod toml_deserializer;
 mod validation;
-mod version_1;
 
 pub use document::{ScenarioError, TomlDocument, normalize_line_endings};
 pub use nemesis_overrides::{NemesisOverrideError, override_nemesis};
@@ -22,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 /// The version of scenarios, and of the other files that users write.
 const FORMAT_VERSION: u64 = 1;
-/// The version of the recordings that this build writes.
+/// The version of the recordings that this build reads and writes.
 const RECORDING_VERSION: u64 = 2;
 
 /// The contents of a file that can be run.

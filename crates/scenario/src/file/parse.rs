@@ -2,23 +2,20 @@
 
 use super::compact_row_format::{self, RowError};
 use super::document::{ScenarioError, TomlDocument, normalize_line_endings};
-use super::{FORMAT_VERSION, RECORDING_VERSION, RunInput, validation, version_1};
+use super::{FORMAT_VERSION, RECORDING_VERSION, RunInput, validation};
 use crate::name_suggestions::allowed_names_help;
 use crate::recorded_inputs::RecordedInputs;
-use crate::{
-    RecordedLeaders, RecordedVerdict, Recording, Requirements, RunSettings, RunSpec, Scenario, SkippedFault,
-    WorkloadSettings,
-};
+use crate::{RecordedLeaders, RecordedVerdict, Recording, Requirements, RunSpec, Scenario, SkippedFault};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::pattern::PatternSchedule;
-use schism_sim::fault::schedule::{Fault, FaultKind, Origin};
+use schism_sim::fault::schedule::{Fault, FaultKind};
 use schism_sim::fault::topology::Topology;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// The fields of a scenario file that are not [`RunSettings`].
+/// The fields of a scenario file that are not [`RunSettings`](crate::RunSettings).
 const SCENARIO_FIELDS: &[&str] = &[
     "version",
     "workload",
@@ -28,7 +25,6 @@ const SCENARIO_FIELDS: &[&str] = &[
     "enumerate",
     "coverage",
     "required_leader",
-    "is_sampled",
     "explicit",
 ];
 /// The same for a recording.
@@ -52,14 +48,12 @@ impl RunInput {
         let root = document.parse_any_version()?;
         let root = Spanned::new(root.span(), root.get_ref());
 
-        let latest = if root.get_ref().contains_key("explicit") {
-            RECORDING_VERSION
+        let input = if root.get_ref().contains_key("explicit") {
+            document.check_recording_version(&root)?;
+            document.parse_recording(&root)?.into()
         } else {
-            FORMAT_VERSION
-        };
-        let input = match document.version(root.get_ref(), latest)? {
-            RECORDING_VERSION => document.parse_recording(&root)?.into(),
-            _ => document.parse_version_1(&root)?,
+            document.check_version(root.get_ref(), FORMAT_VERSION)?;
+            document.parse_scenario(&root)?.into()
         };
 
         validation::validate_input(&input, systems)
@@ -106,30 +100,18 @@ struct ExplicitHead {
 }
 
 impl TomlDocument<'_> {
-    /// Parses a scenario. In this version, one that has the table `explicit` is a recording.
-    fn parse_version_1(&self, root: &Table) -> Result<RunInput, ScenarioError> {
-        let is_sampled = self.optional(root, "is_sampled")?.unwrap_or(false);
-        let mut scenario = self.parse_scenario(root)?;
-        if is_sampled {
-            for fault in &mut scenario.faults {
-                fault.origin = Origin::Background;
-            }
+    fn check_recording_version(&self, root: &Table) -> Result<(), ScenarioError> {
+        // The usual remedy, to write the supported version, would not help: version 1 has other fields.
+        if let Some(version) = root.get_ref().get("version")
+            && compact_row_format::to_unsigned(version.get_ref()) == Some(1)
+        {
+            return Err(self.error(
+                version.span(),
+                "recordings of version 1 are no longer supported",
+                "record it again: run its scenario with the `seed` and `system` in `[explicit]`",
+            ));
         }
-        if !root.get_ref().contains_key("explicit") {
-            return Ok(scenario.into());
-        }
-
-        validation::validate_scenario(&scenario)
-            .map_err(|error| self.convert_validation_error(root.get_ref(), error))?;
-        let requirements = version_1::requirements(&scenario);
-        let mut recording = self.parse_explicit(
-            root,
-            scenario.settings.clone(),
-            scenario.workload.to_settings(),
-            requirements,
-        )?;
-        version_1::complete(&mut recording, &scenario, is_sampled);
-        Ok(recording.into())
+        self.check_version(root.get_ref(), RECORDING_VERSION)
     }
 
     fn parse_scenario(&self, root: &Table) -> Result<Scenario, ScenarioError> {
@@ -158,18 +140,8 @@ impl TomlDocument<'_> {
             .map_err(|error| self.convert_validation_error(root.get_ref(), error))?;
 
         let workload = self.deserialize(self.required(root, "workload")?)?;
-        let requirements = self.deserialize(self.required(root, "requirements")?)?;
-        self.parse_explicit(root, settings, workload, requirements)
-    }
+        let mut requirements: Requirements = self.deserialize(self.required(root, "requirements")?)?;
 
-    /// Parses the table `explicit`, and combines it with the rest of a recording.
-    fn parse_explicit(
-        &self,
-        root: &Table,
-        settings: RunSettings,
-        workload: WorkloadSettings,
-        mut requirements: Requirements,
-    ) -> Result<Recording, ScenarioError> {
         let value = self.required(root, "explicit")?;
         let Some(table) = value.get_ref().as_table() else {
             return Err(self.error(value.span(), "expected a table", "write `[explicit]`"));

@@ -171,7 +171,7 @@ pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> Vali
     }
 }
 
-pub(super) fn validate_scenario(scenario: &Scenario) -> ValidationResult {
+fn validate_scenario(scenario: &Scenario) -> ValidationResult {
     validate_settings(&scenario.settings)?;
     validate_keys(scenario.workload.keys, &scenario.settings)?;
     validate_workload(scenario)?;

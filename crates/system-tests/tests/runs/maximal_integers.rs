@@ -24,11 +24,10 @@ const UNBOUNDED: [&str; 6] = [
 
 #[test]
 fn every_number_is_bounded_or_harmless() {
-    // A recording of version 1 starts with its scenario.
-    let file = include_str!("scenario_errors/every_number.toml");
-    let (scenario, _) = file.split_once("[explicit]").unwrap();
+    let scenario = include_str!("scenario_errors/every_number.toml");
+    let recording = include_str!("scenario_errors/every_number_recording.toml");
 
-    let rejected = count_rejected_extremes(scenario) + count_rejected_extremes(file);
+    let rejected = count_rejected_extremes(scenario) + count_rejected_extremes(recording);
     assert!(rejected > 500, "{rejected}");
 }
 

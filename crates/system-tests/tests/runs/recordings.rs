@@ -7,12 +7,12 @@ use proptest::test_runner::RngSeed;
 use schism_core::fault::kinds::{FaultKindId, Pause};
 use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::{Fault, Origin};
+use schism_core::fault::schedule::Fault;
 use schism_core::report::json_lines::outcome_to_json_line;
 use schism_core::report::recording_file::{RecordedTrace, decode_trace, encode_trace};
 use schism_core::run::{ErrorClass, RunOptions, RunOutcome, SimulatorKind, run};
 use schism_core::scenario::size_limits::{MAX_FAULTS, MAX_MESSAGE_FAULTS};
-use schism_core::scenario::{AckScope, FailoverRule, FaultRule, Nemesis, Recording, Requirements, Scenario, load};
+use schism_core::scenario::{Nemesis, Recording, Scenario, load};
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde_json::Value;
@@ -158,63 +158,9 @@ fn patterns_add_no_more_faults_than_a_recording_can_list() {
     assert_eq!(run.plan.faults().len(), MAX_FAULTS);
 }
 
-const VERSION_1: &str = r#"
-version = 1
-name = "old"
-title = "A listed fault and a generated one"
-sites = [{ name = "here", nodes = 3, clients = 1 }]
-required_leader = "n1"
-faults = [{ at_ms = 1000, for_ms = 100, fault = "crash", target = "n1" }]
-nemesis = { faults = 1, start_ms = 1000, until_ms = 3000, min_ms = 100, max_ms = 200 }
-
-[explicit]
-seed = 7
-system = "raft"
-verdict = { verdict = "pass", digest = "00000000000000000000000000000001" }
-schedule = [
-  { at_ms = 1000, for_ms = 100, fault = "crash", target = "n1" },
-  { at_ms = 2000, for_ms = 100, fault = "crash", target = "n1" },
-]
-script = [[1, 0, 2000000, "put k1=1"]]
-"#;
-
-fn origins(recording: &Recording) -> Vec<Origin> {
-    recording.spec.faults.iter().map(|fault| fault.origin).collect()
-}
-
-#[test]
-fn recording_of_version_1_is_converted() {
-    let recording = Recording::parse("old", VERSION_1).unwrap();
-    let requirements = Requirements {
-        failover: FailoverRule::IfElected,
-        needs_fault: true,
-        required_leader: Some("n1".into()),
-        ..Requirements::for_listed_faults()
-    };
-    assert_eq!(recording.spec.requirements, requirements);
-    assert_eq!(origins(&recording), [Origin::Listed, Origin::Generated]);
-    assert_eq!(recording.verdict.digest, None);
-
-    let text = recording.to_toml();
-    assert!(text.starts_with("version = 2\n"), "{text}");
-    assert_eq!(Recording::parse("new", &text).unwrap(), recording);
-}
-
-#[test]
-fn conversion_relaxes_the_requirements_of_a_violation_and_of_a_search() {
-    let violation = Recording::parse("old", &VERSION_1.replace("\"pass\"", "\"violation\"")).unwrap();
-    assert_eq!(violation.spec.requirements.acknowledgements, AckScope::SentOnly);
-    assert_eq!(violation.spec.requirements.faults, FaultRule::Supported);
-
-    let sampled = Recording::parse("old", &format!("is_sampled = true{VERSION_1}")).unwrap();
-    assert_eq!(origins(&sampled), [Origin::Background, Origin::Generated]);
-    assert_eq!(sampled.spec.requirements.failover, FailoverRule::UnlessPromised);
-    assert!(sampled.spec.ends_on_failure);
-}
-
 #[test]
 fn recording_with_the_faults_of_a_scenario_is_refused() {
-    let mut text = Recording::parse("old", VERSION_1).unwrap().to_toml();
+    let mut text = fixtures::passing_run().to_recording().to_toml();
     text.push_str("[[faults]]\nat_ms = 500\nfault = 'crash'\ntarget = 'n2'\n");
 
     assert_eq!(

@@ -1,40 +1,58 @@
-//! Tests that an invalid scenario file produces an error that points to the line and states what is allowed.
+//! Tests that an invalid scenario or recording produces an error that points to the line and states what is allowed.
 
-use schism_core::scenario::{Recording, RunInput, load, load_recording};
+use schism_core::scenario::{Recording, RunInput, Scenario, load, load_recording};
 
-/// A valid file that the tests break one line at a time.
+/// A valid scenario that the tests break one line at a time.
 const VALID: &str = include_str!("scenario_errors/lesson.toml");
+/// The same for a recording.
+const VALID_RECORDING: &str = include_str!("scenario_errors/recording.toml");
 
 const SYSTEMS: [&str; 2] = ["raft", "dual-primary"];
 
-/// Replaces `from` with `to` in the valid file and returns the resulting error as plain text.
-fn error_after_replacing(from: &str, to: &str) -> String {
-    assert_eq!(VALID.matches(from).count(), 1, "`{from}` should occur exactly once");
-    let text = VALID.replacen(from, to, 1);
-    match RunInput::parse("lesson.toml", &text, Some(&SYSTEMS)) {
+/// Replaces `from` with `to` in `valid`, which is the text of `file`, and returns the resulting error as plain text.
+fn error_in_file(file: &str, valid: &str, from: &str, to: &str) -> String {
+    assert_eq!(valid.matches(from).count(), 1, "`{from}` should occur exactly once");
+    let text = valid.replacen(from, to, 1);
+    match RunInput::parse(file, &text, Some(&SYSTEMS)) {
         Ok(_) => panic!("`{to}` was accepted"),
         Err(error) => error.to_plain_text(),
     }
 }
 
+/// Replaces `from` with `to` in the valid scenario and returns the resulting error as plain text.
+fn error_after_replacing(from: &str, to: &str) -> String {
+    error_in_file("lesson.toml", VALID, from, to)
+}
+
 #[test]
 fn valid_file_is_accepted() {
     RunInput::parse("lesson.toml", VALID, Some(&SYSTEMS)).unwrap();
+    RunInput::parse("recording.toml", VALID_RECORDING, Some(&SYSTEMS)).unwrap();
 }
 
-/// Each `replace [FROM, TO]` line of the snapshot introduces one mistake and is followed by its error. To add a case,
-/// add such a line and run the test with `SNAPSHOTS=overwrite`.
-#[test]
-fn errors_show_location_and_allowed_values() {
-    let cases = include_str!("scenario_errors/mistakes.txt")
-        .lines()
-        .filter_map(|line| line.strip_prefix("replace "));
+/// Returns what `snapshot` should contain. Each of its `replace [FROM, TO]` lines introduces one mistake into `valid`,
+/// and is followed by its error. To add a case, add such a line and run the test with `SNAPSHOTS=overwrite`.
+fn describe_mistakes(file: &str, valid: &str, snapshot: &str) -> String {
+    let cases = snapshot.lines().filter_map(|line| line.strip_prefix("replace "));
     let error = |case: &str| {
         let [from, to]: [String; 2] = serde_json::from_str(case).unwrap();
-        format!("replace {case}\n{}\n", error_after_replacing(&from, &to))
+        format!("replace {case}\n{}\n", error_in_file(file, valid, &from, &to))
     };
     let errors: Vec<String> = cases.map(error).collect();
-    snapbox::assert_data_eq!(errors.join("\n"), snapbox::file!["scenario_errors/mistakes.txt"].raw());
+    errors.join("\n")
+}
+
+#[test]
+fn errors_show_location_and_allowed_values() {
+    let errors = describe_mistakes("lesson.toml", VALID, include_str!("scenario_errors/mistakes.txt"));
+    snapbox::assert_data_eq!(errors, snapbox::file!["scenario_errors/mistakes.txt"].raw());
+}
+
+#[test]
+fn errors_in_a_recording_show_location_and_allowed_values() {
+    let snapshot = include_str!("scenario_errors/recording_mistakes.txt");
+    let errors = describe_mistakes("recording.toml", VALID_RECORDING, snapshot);
+    snapbox::assert_data_eq!(errors, snapbox::file!["scenario_errors/recording_mistakes.txt"].raw());
 }
 
 #[test]
@@ -42,18 +60,20 @@ fn line_endings_change_neither_errors_nor_values() {
     let error = |ending| {
         let lines: Vec<&str> = VALID.lines().collect();
         let text = lines.join(ending).replace("version = 1", "version = 3");
-        Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text()
+        Scenario::parse("lesson.toml", &text).unwrap_err().to_plain_text()
     };
     assert_eq!(error("\r\n"), error("\n"));
 
-    let text = VALID.replace("\"A lesson\"", "'''\r\nA lesson'''\r\ndescription = '''a\r\nb'''");
-    let recording = Recording::parse("lesson.toml", &text).unwrap();
+    let text = VALID_RECORDING.replace("\"A lesson\"", "'''\r\nA lesson'''\r\ndescription = '''a\r\nb'''");
+    let recording = Recording::parse("recording.toml", &text).unwrap();
     assert_eq!(recording.spec.settings.description, "a\nb");
 }
 
 #[test]
 fn parser_accepts_any_system_name() {
-    Recording::parse("lesson.toml", &VALID.replace("[expect.raft]", "[expect.rafd]")).unwrap();
+    for valid in [VALID, VALID_RECORDING] {
+        RunInput::parse("lesson.toml", &valid.replace("[expect.raft]", "[expect.rafd]"), None).unwrap();
+    }
 }
 
 #[test]
@@ -61,17 +81,14 @@ fn file_is_loaded_by_path() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lesson.toml");
 
-    // `VALID` is a recording.
-    std::fs::write(&path, VALID).unwrap();
+    std::fs::write(&path, VALID_RECORDING).unwrap();
     assert_eq!(load_recording(&path).unwrap().spec.settings.name, "lesson");
     assert_eq!(
         load(path.to_str().unwrap()).unwrap_err().problem,
         "the file is a recording"
     );
 
-    // The part before its `[explicit]` table is a scenario.
-    let (scenario, _) = VALID.split_once("[explicit]").unwrap();
-    std::fs::write(&path, scenario).unwrap();
+    std::fs::write(&path, VALID).unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap().settings.name, "lesson");
     assert_eq!(
         load_recording(&path).unwrap_err().problem,
@@ -148,10 +165,10 @@ fn number_of_link_changes_is_limited() {
     // Flapping every millisecond is allowed for 14 seconds, but not for two minutes.
     let flapping = "fault = \"flapping\"\ngroups = [[\"n1\"], [\"n2\"]]\ndown_ms = 1\nup_ms = 1";
     let text = VALID.replacen("fault = \"crash\"\ntarget = \"n2\"", flapping, 1);
-    Recording::parse("lesson.toml", &text).unwrap();
+    Scenario::parse("lesson.toml", &text).unwrap();
 
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
-    let error = Recording::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
+    let error = Scenario::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
     assert!(
         error.contains("flapping faults would change the link state too many times (120002)"),
         "{error}"
@@ -162,7 +179,7 @@ fn number_of_link_changes_is_limited() {
 #[test]
 fn oversized_file_is_rejected_before_parsing() {
     let text = format!("{VALID}\nstory = [{}]", "1,".repeat(1_500_000));
-    let error = Recording::parse("lesson.toml", &text).unwrap_err().to_plain_text();
+    let error = Scenario::parse("lesson.toml", &text).unwrap_err().to_plain_text();
     assert!(error.contains("allowed: 16777216 bytes, 1500000 values"), "{error}");
 }
 
