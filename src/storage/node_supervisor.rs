@@ -5,10 +5,11 @@ use schism_core::executor::host_task::RESTART_DELAY;
 use schism_core::fault::effect::ElectionFault;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::row_database::DatabaseOpenError;
 use schism_core::trace::EventKind;
 use std::cell::RefCell;
 use std::convert::Infallible;
-use std::fmt::Display;
+use std::error::Error;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -44,7 +45,11 @@ pub trait SupervisedNode: 'static {
 ///
 /// # Panics
 /// The server task panics if the node's port is already in use.
-pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl AsyncFn(&Host) -> Result<Rc<N>, E>) {
+pub async fn supervise<N, E>(host: Host, start: impl AsyncFn(&Host) -> Result<Rc<N>, E>)
+where
+    N: SupervisedNode,
+    E: Into<Box<dyn Error>>,
+{
     let current: Rc<RefCell<Option<Rc<N>>>> = Rc::default();
     spawn_server(&host, current.clone());
 
@@ -64,7 +69,11 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
                 node.shutdown().await;
             }
             Err(error) => {
+                let error: Box<dyn Error> = error.into();
                 tracing::error!("{host:?} failed to start: {error}");
+                if let Some(DatabaseOpenError::Corrupt { .. }) = error.downcast_ref() {
+                    host.report_corrupt_data();
+                }
                 host.record_exit(error);
             }
         }

@@ -3,6 +3,7 @@
 
 use schism_core::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_core::executor::host_task::ProcessFuture;
+use schism_core::executor::process_table::{NodePanic, StorageFailure};
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;
@@ -222,6 +223,9 @@ fn full_disk_stops_a_node_unless_compaction_frees_space() {
 
         let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+        for exit in &run.exits {
+            assert_eq!(exit.storage_failure, Some(StorageFailure::DiskFull), "{exit:?}");
+        }
         run.outcome.exits.len()
     };
 

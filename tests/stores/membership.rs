@@ -2,6 +2,7 @@
 
 use crate::{run_expecting, scenario_with};
 use schism_core::check::leader_tenures::tenures;
+use schism_core::executor::process_table::StorageFailure;
 use schism_core::run::{CompletedRun, LivenessResult, Verdict};
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId};
@@ -114,10 +115,26 @@ fn node_that_refuses_a_damaged_journal_need_not_converge() {
         let damage = format!(
             r#"{{ fault = "corrupt_file", target = "n2", truncate = {truncate}, at_ms = 2000, for_ms = 200 }}"#
         );
-        let exits = passing_run(3, &damage).outcome.exits;
+        let run = passing_run(3, &damage);
+        let exits = &run.outcome.exits;
 
         assert!(exits.len() > 1, "{exits:?}");
         assert!(exits.iter().all(|exit| exit.contains("is corrupt")), "{exits:?}");
+        for exit in &run.exits {
+            assert_eq!(exit.storage_failure, Some(StorageFailure::CorruptData), "{exit:?}");
+        }
+    }
+}
+
+#[test]
+fn exit_after_a_disk_error_has_that_cause() {
+    let fault = r#"{ fault = "disk_errors", target = "n2", at_ms = 2000, for_ms = 1500 }"#;
+    let exits = passing_run(3, fault).exits;
+
+    // The node stops once while it is running, and once more when it restarts.
+    assert_eq!(exits.len(), 2, "{exits:?}");
+    for exit in &exits {
+        assert_eq!(exit.storage_failure, Some(StorageFailure::DiskFailed), "{exit:?}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! The effects of faults, and the situations in which the rules of Raft matter. A test that rarely reached one might pass
 //! even if the corresponding rule were missing.
 
+use crate::executor::process_table::StorageFailure;
 use crate::fault::active_faults::affected_links;
 use crate::fault::message_chaos::MessageFaultKind;
 use crate::fault::schedule::FaultKind;
@@ -92,7 +93,7 @@ impl Situation {
         use Situation::*;
 
         let counters = &run.outcome.counters;
-        let has_exit = |reason| run.outcome.exits.iter().any(|exit| exit.contains(reason));
+        let has_exit = |failure| run.exits.iter().any(|exit| exit.storage_failure == Some(failure));
         match self {
             MessageDroppedByPartition => has_drop(run, DropReason::Partition),
             MessageLost => has_drop(run, DropReason::Loss),
@@ -109,9 +110,9 @@ impl Situation {
                 follows_wipe(run, |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. }))
             }
             MajorityOfDisksReplaced => has_wiped_majority(run),
-            NodeStoppedByFailedDisk => has_exit("disk failure"),
-            NodeStoppedByFullDisk => has_exit("no storage space"),
-            NodeRefusedDamagedJournal => has_exit("is corrupt"),
+            NodeStoppedByFailedDisk => has_exit(StorageFailure::DiskFailed),
+            NodeStoppedByFullDisk => has_exit(StorageFailure::DiskFull),
+            NodeRefusedDamagedJournal => has_exit(StorageFailure::CorruptData),
             JournalCompacted => has_event(run, |kind| kind == EventKind::JournalCompacted),
             SessionExpired => has_expired_session(run),
             LeadershipTransferRequested => has_event(run, is_transfer_request),

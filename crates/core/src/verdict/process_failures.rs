@@ -291,6 +291,7 @@ mod tests {
                 time: ScenarioTime::ZERO,
                 reason,
                 is_intended: false,
+                storage_failure: None,
             };
 
             let text = UnexplainedExit { first, total: 1 }.to_string();
@@ -311,6 +312,7 @@ mod tests {
                 time: ScenarioTime::ZERO,
                 reason,
                 is_intended: false,
+                storage_failure: None,
             };
             let finding = UnexplainedExit { first, total: 1 };
             node_violation(CheckName::Panic, HostId(1), ScenarioTime::ZERO, finding).symptom()

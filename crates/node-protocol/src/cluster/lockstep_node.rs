@@ -82,6 +82,9 @@ pub(crate) async fn run(
         match stop_reason {
             StopReason::Disk(error) => {
                 tracing::info!(target: "schism::nodes", "{host:?}: disk failed: {error}");
+                if let DatabaseOpenError::Corrupt { .. } = error {
+                    host.report_corrupt_data();
+                }
                 host.record_exit(error);
                 host.record(EventKind::Crash);
                 host.detach_disk();

@@ -18,7 +18,7 @@
 use super::block_device::{BlockDevice, MemoryDevice};
 use super::data_dir::DataDir;
 use crate::context::RunContext;
-use crate::executor::process_table::ProcessTable;
+use crate::executor::process_table::{ProcessTable, StorageFailure};
 use crate::fault::active_faults::DiskState;
 use crate::fault::kinds::CorruptFile;
 use crate::fault::schedule::FaultSubject;
@@ -64,6 +64,8 @@ struct DiskInner {
     synced: u64,
     /// The number of the process that may use the disk. Handles of earlier processes are invalid.
     process: u64,
+    /// The last problem that this process had with the disk.
+    last_failure: Option<StorageFailure>,
     /// The number of reads so far.
     reads: u64,
     /// Whether the disk has lost power.
@@ -79,6 +81,7 @@ impl DiskInner {
     /// Invalidates the handles of the current process.
     fn detach(&mut self) {
         self.process += 1;
+        self.last_failure = None;
         self.counter.reset_write_position();
     }
 }
@@ -257,6 +260,23 @@ impl Disk {
         self.context.with_active_faults(|active| active.disk_state(self.host))
     }
 
+    /// Returns the last problem that the current process had with the disk.
+    ///
+    /// The disk keeps it because the error that ends a process may not: openraft converts each I/O error to text.
+    pub(crate) fn last_failure(&self) -> Option<StorageFailure> {
+        lock(&self.state).last_failure
+    }
+
+    pub(crate) fn set_last_failure(&self, failure: StorageFailure) {
+        lock(&self.state).last_failure = Some(failure);
+    }
+
+    /// Records that a fault makes an operation return an error.
+    pub(crate) fn report_error(&self, failure: StorageFailure) {
+        self.context.report_disk_failure(self.host);
+        self.set_last_failure(failure);
+    }
+
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
         let errors: BTreeMap<u32, u64> = if faults.has_single_errors {
@@ -276,7 +296,7 @@ impl Disk {
         match outcome {
             IoOutcome::Done => Ok(()),
             IoOutcome::Failed => {
-                self.context.report_disk_failure(self.host);
+                self.report_error(StorageFailure::DiskFailed);
                 Err(io::Error::other("simulated transient disk failure"))
             }
             IoOutcome::PowerLost => {
@@ -324,7 +344,7 @@ impl DiskFile {
 
         let faults = self.disk.faults();
         if faults.fails {
-            self.disk.context.report_disk_failure(self.disk.host);
+            self.disk.report_error(StorageFailure::DiskFailed);
             return Err(io::Error::other("simulated disk failure"));
         }
         Ok(faults)
@@ -347,7 +367,7 @@ impl DiskFile {
         };
 
         if faults.full && needs_space(&lock(&self.disk.state).content) {
-            self.disk.context.report_disk_failure(self.disk.host);
+            self.disk.report_error(StorageFailure::DiskFull);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
 

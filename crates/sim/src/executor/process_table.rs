@@ -54,6 +54,19 @@ pub struct NodeExit {
     pub reason: ExitReason,
     /// Whether the system has declared that it may exit in this way.
     pub is_intended: bool,
+    /// The last problem that the process had with its block device, if any.
+    pub storage_failure: Option<StorageFailure>,
+}
+
+/// A problem with a block device that can make a process exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StorageFailure {
+    /// An operation failed.
+    DiskFailed,
+    /// There was no space for a write.
+    DiskFull,
+    /// The process found that its data was corrupt.
+    CorruptData,
 }
 
 /// The description of why a process ended.

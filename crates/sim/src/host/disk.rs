@@ -4,6 +4,7 @@ use super::{Host, SimStateAccess};
 use crate::context::AbortCause;
 use crate::disk::block_device::MemoryDevice;
 use crate::disk::sim_disk::DiskFile;
+use crate::executor::process_table::StorageFailure;
 use schism_trace::EventKind;
 use schism_trace::time::TrueTime;
 use std::time::Duration;
@@ -47,16 +48,22 @@ impl Host {
     /// Returns an error if the disk is failing or full. Nothing is written in that case.
     pub fn complete_disk_operation(&self, writes: u32) -> std::io::Result<()> {
         let disk = self.inner.disk.faults();
-        if disk.fails || disk.full {
-            self.inner.sim_state.context().report_disk_failure(self.id());
-            if disk.fails {
-                return Err(std::io::Error::other("simulated disk failure"));
-            }
+        if disk.fails {
+            self.inner.disk.report_error(StorageFailure::DiskFailed);
+            return Err(std::io::Error::other("simulated disk failure"));
+        }
+        if disk.full {
+            self.inner.disk.report_error(StorageFailure::DiskFull);
             return Err(std::io::ErrorKind::StorageFull.into());
         }
 
         self.record(EventKind::Sync { writes });
         Ok(())
+    }
+
+    /// Records that this process has found corrupt data on its disk. The record of its exit includes that.
+    pub fn report_corrupt_data(&self) {
+        self.inner.disk.set_last_failure(StorageFailure::CorruptData);
     }
 
     /// Returns a copy of the content that would survive a power loss without torn writes.

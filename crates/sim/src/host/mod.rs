@@ -336,6 +336,7 @@ impl Host {
             time: self.scenario_time(),
             reason: reason.into(),
             is_intended,
+            storage_failure: self.inner.disk.last_failure(),
         };
         self.sim_state().processes().record_exit(exit);
     }
