@@ -238,12 +238,6 @@ impl Program {
         self
     }
 
-    /// Declares that the program, or a process that it starts, may exit with `code` without a fault that explains it.
-    pub fn expected_exit(mut self, code: u8) -> Program {
-        self.expected_exits.push(code);
-        self
-    }
-
     /// Selects the signal that a `stop` fault sends. The default is `SIGTERM`.
     pub fn stop_signal(mut self, signal: StopSignal) -> Program {
         self.stop_signal = signal;
@@ -253,9 +247,9 @@ impl Program {
     /// Runs the program on `host` until the node crashes. Call this from
     /// [`Service::run_node`](crate::Service::run_node).
     ///
-    /// An exit fails the run, unless it is [expected](Program::expected_exit) or a disk fault explains it. So does a
-    /// crash of any process that the program starts, and a Rust panic in any thread or task. The node restarts one
-    /// second later.
+    /// An exit fails the run, unless a disk fault explains it or a system file lists its code in `expected_exits`. So
+    /// does a crash of any process that the program starts, and a Rust panic in any thread or task. The node restarts
+    /// one second later.
     ///
     /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command
     /// or library, or exits before any fault and before the cluster has served a request. So does a limit of the

@@ -14,8 +14,8 @@
 //!
 //! One conformance suite runs on both these sockets and tokio's on Linux. The following differences are deliberate:
 //!
-//! * Options other than `set_nodelay` and `set_zero_linger` are fields of [`TcpOptions`]. There are no readiness methods
-//!   (`readable`, `try_read`), `poll_` methods, `peek` or `reunite`.
+//! * Options other than `set_nodelay` are fields of [`TcpOptions`]. There are no readiness methods (`readable`,
+//!   `try_read`), `poll_` methods, `peek` or `reunite`.
 //! * A host has one IPv4 address and one loopback address, of which `::1` is an alias.
 //! * Buffers do not grow under load, as those of Linux do. A deadlock between two writers therefore appears with smaller
 //!   messages.

@@ -1,9 +1,10 @@
 //! A user-space TCP stack (smoltcp) over simulated datagrams, which shows how sockets behave under packet loss.
 //!
-//! The streams returned by [`Host::connect`] never fail on their own. This stack instead sends every segment as a
-//! separate packet over the simulated links, and smoltcp's state machine handles handshakes, refusals, resets,
-//! retransmissions, timeouts and TIME-WAIT. All connection state is kept in the simulated process. A crash therefore
-//! loses the connections as a power loss would, and the restarted process knows nothing about them.
+//! The streams returned by [`Host::connect`] can also be refused or reset, and they time out, but the simulator keeps
+//! their state. This stack instead sends every segment as a datagram, and smoltcp's state machine handles handshakes,
+//! refusals, resets, retransmissions, timeouts and TIME-WAIT, so a lesson can show each of them. All connection state
+//! is kept in the simulated process. A crash therefore loses the connections as a power loss would, and the restarted
+//! process knows nothing about them.
 //!
 //! The [`settings`] correspond to Linux's. [`stack`] adds what smoltcp lacks: ephemeral ports, the SYN and accept
 //! queues, retransmission limits, and the duration of TIME-WAIT. The retransmission timeout follows RFC 6298, with a

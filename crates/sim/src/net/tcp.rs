@@ -201,15 +201,6 @@ impl TcpStream {
         Ok(())
     }
 
-    /// Makes closing the stream reset the connection.
-    ///
-    /// # Errors
-    /// Never fails. The `Result` matches tokio's signature.
-    pub fn set_zero_linger(&self) -> io::Result<()> {
-        self.with_stream(|stream| stream.configure(|options| options.resets_on_close = true));
-        Ok(())
-    }
-
     /// Splits the stream into borrowed read and write halves.
     pub fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         (ReadHalf(&self.ends), WriteHalf(&self.ends))
