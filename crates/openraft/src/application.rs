@@ -22,6 +22,9 @@ pub type Command<A> = AppDataOf<<A as Application>::Config>;
 /// The data of the snapshots of the application `A`.
 pub type SnapshotData<A> = SnapshotDataOf<<A as Application>::Config, <A as Application>::StateMachine>;
 
+type Recorded<A> =
+    RecordedStateMachine<<A as Application>::Config, <A as Application>::StateMachine, <A as Application>::State>;
+
 /// The storage and the commands of an openraft application. All nodes of a run share one value, and one thread.
 #[expect(async_fn_in_trait, reason = "the futures need not be `Send`")]
 pub trait Application: Sized + 'static {
@@ -85,12 +88,12 @@ pub trait Application: Sized + 'static {
 
 /// A running node, for [`Application::read`].
 pub struct Node<A: Application> {
-    pub(crate) raft: Raft<A::Config, RecordedStateMachine<A>>,
+    pub(crate) raft: Raft<A::Config, Recorded<A>>,
     state_machine: OnceCell<A::StateMachine>,
 }
 
 impl<A: Application> Node<A> {
-    pub(crate) fn new(raft: Raft<A::Config, RecordedStateMachine<A>>) -> Node<A> {
+    pub(crate) fn new(raft: Raft<A::Config, Recorded<A>>) -> Node<A> {
         Node {
             raft,
             state_machine: OnceCell::new(),

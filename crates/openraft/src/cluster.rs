@@ -72,7 +72,7 @@ impl<A: Application> ApplicationCluster<A> {
             .run
             .observations
             .borrow()
-            .has_reference_reached(self.run.committed_count());
+            .has_reference_reached(self.run.committed.len());
         has_caught_up || self.run.reference_failure.get().is_some()
     }
 

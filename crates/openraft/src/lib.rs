@@ -57,6 +57,7 @@ mod application;
 mod checker;
 mod cluster;
 mod commands;
+mod committed_log;
 mod disk;
 mod members;
 mod message_table;

@@ -103,7 +103,7 @@ impl<A: Application> NodeProcess<A> {
 
         let addresses = messages.clone();
         let observer = Observer::new(host.clone(), move |id| addresses.host(id)).with_storage_delay(run.storage_delay);
-        let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.clone());
+        let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.handle());
         let mut log = observer.wrap_log(log);
         if disk.has_files() {
             log = log.without_disk_faults();
@@ -221,7 +221,7 @@ impl<A: Application> NodeProcess<A> {
             }
         };
 
-        let latest_version = self.run.committed_count();
+        let latest_version = self.run.committed.len();
         let term = self.node.raft.metrics().borrow_watched().current_term;
         self.acknowledge(
             OperationResult::Read { state, latest_version },

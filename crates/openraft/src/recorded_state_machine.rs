@@ -1,41 +1,49 @@
 //! Records the state of a node after every call that changes it.
 
-use crate::application::{Application, SnapshotData};
-use crate::observations::{NodeState, StateSource};
-use crate::run_state::RunState;
+use crate::committed_log::CommittedLog;
+use crate::observations::{NodeState, Observations, StateSource};
+use futures_util::future::LocalBoxFuture;
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::type_config::alias::{LogIdOf, SnapshotDataOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{LogIdOptionExt, OptionalSend};
 use schism_core::host::Host;
 use schism_core::trace::EventKind;
+use schism_openraft_core::SupportedTypeConfig;
 use schism_openraft_core::observer::{ObservedStateMachine, Observer};
 use send_wrapper::SendWrapper;
+use std::cell::RefCell;
+use std::fmt::Debug;
 use std::io;
 use std::rc::Rc;
 
-type Observed<A> = ObservedStateMachine<<A as Application>::Config, <A as Application>::StateMachine, SnapshotData<A>>;
+type Observed<C, M> = ObservedStateMachine<C, M, SnapshotDataOf<C, M>>;
 
-/// The state machine that openraft gets.
+/// A function that returns the state `S` of a state machine `M`.
+type StateReader<M, S> = dyn Fn(&M) -> LocalBoxFuture<'_, S>;
+
+/// The parts of a run that a [`RecordedStateMachine`] uses.
+pub(crate) struct RunHandle<C: SupportedTypeConfig, M, S> {
+    pub read_state: Box<StateReader<M, S>>,
+    pub observations: Rc<RefCell<Observations<S>>>,
+    pub committed: Rc<CommittedLog<C>>,
+}
+
+/// The state machine that openraft gets. `M` is the application's state machine, and `S` is its state.
 ///
 /// It also asks for the applied entry and the current snapshot far more often than openraft does, so that the observer
 /// finds a wrong one right after the call that has caused it.
-pub(crate) struct RecordedStateMachine<A: Application> {
-    machine: Observed<A>,
+pub(crate) struct RecordedStateMachine<C: SupportedTypeConfig, M: RaftStateMachine<C>, S> {
+    machine: Observed<C, M>,
     host: Host,
-    observer: Observer<A::Config>,
-    run: SendWrapper<Rc<RunState<A>>>,
+    observer: Observer<C>,
+    run: SendWrapper<RunHandle<C, M, S>>,
     has_started: bool,
 }
 
-impl<A: Application> RecordedStateMachine<A> {
-    pub(crate) fn new(
-        machine: A::StateMachine,
-        host: Host,
-        observer: Observer<A::Config>,
-        run: Rc<RunState<A>>,
-    ) -> Self {
+impl<C: SupportedTypeConfig, M: RaftStateMachine<C>, S: PartialEq + Debug> RecordedStateMachine<C, M, S> {
+    pub(crate) fn new(machine: M, host: Host, observer: Observer<C>, run: RunHandle<C, M, S>) -> Self {
         RecordedStateMachine {
             machine: observer.wrap_state_machine(machine),
             host,
@@ -45,16 +53,16 @@ impl<A: Application> RecordedStateMachine<A> {
         }
     }
 
-    pub(crate) async fn clone_inner(&self) -> A::StateMachine
+    pub(crate) async fn clone_inner(&self) -> M
     where
-        A::StateMachine: Clone,
+        M: Clone,
     {
         self.machine.inspect(async |machine| machine.clone()).await
     }
 
-    pub(crate) async fn state(&self) -> A::State {
+    pub(crate) async fn state(&self) -> S {
         self.machine
-            .inspect(async |machine| self.run.application.state(machine).await)
+            .inspect(async |machine| (self.run.read_state)(machine).await)
             .await
     }
 
@@ -91,11 +99,16 @@ impl<A: Application> RecordedStateMachine<A> {
 
 // A method that is not forwarded would silently replace the application's implementation with the default.
 #[deny(clippy::missing_trait_methods)]
-impl<A: Application> RaftStateMachine<A::Config> for RecordedStateMachine<A> {
-    type SnapshotData = SnapshotData<A>;
-    type SnapshotBuilder = <Observed<A> as RaftStateMachine<A::Config>>::SnapshotBuilder;
+impl<C, M, S> RaftStateMachine<C> for RecordedStateMachine<C, M, S>
+where
+    C: SupportedTypeConfig,
+    M: RaftStateMachine<C>,
+    S: PartialEq + Debug + 'static,
+{
+    type SnapshotData = M::SnapshotData;
+    type SnapshotBuilder = <Observed<C, M> as RaftStateMachine<C>>::SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<A::Config>>, StoredMembershipOf<A::Config>)> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
         if !self.has_started {
             self.has_started = true;
             self.record_state(StateSource::Open).await?;
@@ -105,14 +118,14 @@ impl<A: Application> RaftStateMachine<A::Config> for RecordedStateMachine<A> {
 
     async fn apply<E>(&mut self, entries: E) -> io::Result<()>
     where
-        E: Stream<Item = io::Result<EntryResponder<A::Config>>> + Unpin + OptionalSend,
+        E: Stream<Item = io::Result<EntryResponder<C>>> + Unpin + OptionalSend,
     {
         let entries = entries.inspect_ok(|(entry, responder)| {
             if self.host.is_halted() {
                 return;
             }
 
-            self.run.record_commit(entry);
+            self.run.committed.record(entry);
             if responder.is_some() {
                 self.run
                     .observations
@@ -136,18 +149,14 @@ impl<A: Application> RaftStateMachine<A::Config> for RecordedStateMachine<A> {
         self.machine.get_snapshot_builder().await
     }
 
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMetaOf<A::Config>,
-        snapshot: SnapshotData<A>,
-    ) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<C>, snapshot: M::SnapshotData) -> io::Result<()> {
         self.machine.install_snapshot(meta, snapshot).await?;
         self.record_state(StateSource::InstallSnapshot).await?;
         self.check_current_snapshot().await;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<A::Config, SnapshotData<A>>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, M::SnapshotData>>> {
         self.machine.get_current_snapshot().await
     }
 }

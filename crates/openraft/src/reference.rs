@@ -62,7 +62,7 @@ async fn follow_log<A: Application>(
 
     let mut index = 0;
     loop {
-        let entry = run.committed_entry(index).await;
+        let entry = run.committed.entry(index).await;
         // A state machine may keep its values in the log.
         log.append([entry.clone()], IOFlushed::noop()).await?;
 
