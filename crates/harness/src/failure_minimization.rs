@@ -1,19 +1,20 @@
 //! Minimizes the failing run of a test, and saves it.
 
-use crate::isolated_runner::{RunDetails, TestRun, Visibility};
-use crate::test_driver::{REGRESSIONS_DIR, TestDriver};
+use crate::isolated_runner::{IsolatedRunner, RunDetails, TestRun, Visibility};
+use crate::progress_line::ProgressLine;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, SaveError, TestFailure};
-use crate::test_settings::{SAVE_VAR, SHRINK_VAR};
+use crate::test_settings::{REGRESSIONS_DIR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::file_name_with_hash;
 use schism_core::run::RunError;
 use schism_core::runner::{Capture, RunSummary, Runner};
 use schism_core::scenario::recorded_inputs::hash_executable;
-use schism_core::scenario::{Recording, RunSpec};
+use schism_core::scenario::{Recording, RunInput, RunSpec};
 use schism_core::shrink::{
     Failure, RunSize, ShrinkLimits, ShrinkResult, Shrinker, recheck_minimized, shrink, to_trial,
 };
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The minimum default shrink budget, in simulated milliseconds.
 const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
@@ -21,20 +22,26 @@ const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
 /// because longer runs cost more to shrink.
 const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
 
-/// A runner that counts the shrinker's candidates in the progress line.
-struct CandidateRunner<'a> {
-    driver: &'a TestDriver,
+/// Minimizes the failures of one test. As a [`Runner`], it counts the shrinker's candidates in the progress line.
+pub(crate) struct FailureMinimizer<'a> {
+    pub runner: &'a Arc<IsolatedRunner>,
+    pub input: &'a RunInput,
+    pub progress: &'a ProgressLine,
 }
 
-impl Runner for CandidateRunner<'_> {
+impl Runner for FailureMinimizer<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
-        let name = self.driver.settings().libtest_name();
-        self.driver.progress.record_run(&format!("{name} failed; minimizing"));
-        self.driver.run(spec, capture)
+        let name = self.settings().libtest_name();
+        self.progress.record_run(&format!("{name} failed; minimizing"));
+        Ok(self.runner.run(spec.into(), capture, Visibility::Hidden)?.summary)
     }
 }
 
-impl TestDriver {
+impl FailureMinimizer<'_> {
+    fn settings(&self) -> &TestSettings {
+        &self.runner.settings
+    }
+
     /// Minimizes and saves the failing run of `spec`, and returns the details for the report.
     pub(crate) fn process_failure(
         &self,
@@ -63,8 +70,7 @@ impl TestDriver {
 
         // Ignore write errors: without the partial file, an interrupted search only starts over.
         let save_progress = |best: &Recording| _ = write_atomic(&partial_path(&file), best.to_toml());
-        let runner = CandidateRunner { driver: self };
-        let mut shrinker = Shrinker::from_trial(&runner, &self.settings().qualified_name(), spec, trial);
+        let mut shrinker = Shrinker::from_trial(self, &self.settings().qualified_name(), spec, trial);
         shrinker.save_progress = &save_progress;
 
         let limits = ShrinkLimits {

@@ -1,12 +1,12 @@
 //! Drives a test: replays regressions, runs the seeds, and minimizes the first failure.
 
 use crate::coverage_summary::CoverageSummary;
-use crate::failure_minimization::shrink_budget_from_env;
+use crate::failure_minimization::{FailureMinimizer, shrink_budget_from_env};
 use crate::isolated_runner::{IsolatedRunner, TestRun, Visibility};
 use crate::progress_line::ProgressLine;
 use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
-use crate::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, ReplayReport, TestSettings};
+use crate::test_settings::{Isolation, JOBS_VAR, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_core::plan::create_generator;
 use schism_core::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use schism_core::run::{ErrorClass, RunError, UnmetRequirement, Verdict};
@@ -21,9 +21,6 @@ use schism_core::sweep::{
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The directory of regression files, relative to the package root.
-pub(crate) const REGRESSIONS_DIR: &str = "sims/regressions";
 
 /// The maximum number of changed inputs that the report of an inconclusive replay lists.
 const MAX_LISTED_CHANGES: usize = 3;
@@ -323,7 +320,12 @@ impl TestDriver {
             count: ordinal,
             seeds: seeds.count(),
         };
-        let failing = self.process_failure(origin, &spec, result.clone(), jobs)?;
+        let minimizer = FailureMinimizer {
+            runner: &self.runner,
+            input: &self.input,
+            progress: &self.progress,
+        };
+        let failing = minimizer.process_failure(origin, &spec, result.clone(), jobs)?;
         Err(TestFailure::Violation(Box::new(failing)))
     }
 

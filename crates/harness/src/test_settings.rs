@@ -13,6 +13,9 @@ pub(crate) const JOBS_VAR: &str = "SCHISM_JOBS";
 /// The environment variable that sets the shrink budget, in simulated seconds. A value of 0 disables shrinking.
 pub(crate) const SHRINK_VAR: &str = "SCHISM_SHRINK";
 
+/// The directory of regression files, relative to the package root.
+pub(crate) const REGRESSIONS_DIR: &str = "sims/regressions";
+
 /// The source location of a test function, as captured by `#[schism::test]`.
 #[derive(Debug, Clone)]
 pub struct TestLocation {
