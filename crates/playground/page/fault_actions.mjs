@@ -3,7 +3,7 @@
 import { faultKindName, faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from "./run_config.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
+/** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { FaultCatalogueEntry, FaultFields, PlannedFault } from "./types/engine.d.ts" */
 /** @import { EditAction, RunConfig } from "./types/page.d.ts" */
 

@@ -16,7 +16,7 @@ import { findMoments } from "./story_moments.mjs";
 /** @import { PageData } from "#viewer/types/data.d.ts" */
 /** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
+/** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { RunResponse } from "./types/engine.d.ts" */
 /** @import { PlaygroundElements, RunPlayer, RunPlayerOptions } from "./types/page.d.ts" */
 

@@ -14,7 +14,8 @@ import { missingQuorum } from "#viewer/run_model.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
 /** @import { Operation, Run, Tenure, VoteCount } from "#viewer/types/model.d.ts" */
-/** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene, TonedText } from "#viewer/types/cluster.d.ts" */
+/** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene } from "#viewer/types/cluster.d.ts" */
+/** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;

@@ -3,8 +3,7 @@
 import { requestIdOf } from "#viewer/decode.mjs";
 import { isSameEntry, StateReplay } from "#viewer/node_state.mjs";
 
-/** @import { Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { LogIndex, LogRecord } from "#viewer/types/cluster.d.ts" */
+/** @import { LogIndex, LogRecord, Operation, Run } from "#viewer/types/model.d.ts" */
 
 /** The number of entries at the end of a log that are considered, except in a sale. */
 export const MAX_LOG_ENTRIES = 16;

@@ -10,10 +10,10 @@ import { formatReceipt } from "#viewer/format.mjs";
 import { animationTimingAt } from "#viewer/playback_speed.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
-/** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { FrameOptions, LogRecord, NodeStatus, Scene, TonedText } from "#viewer/types/cluster.d.ts" */
-/** @import { DiagramClient, ClusterDiagram, DiagramEntry, DiagramNode } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { DiagramSize, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { LogRecord, Run } from "#viewer/types/model.d.ts" */
+/** @import { FrameOptions, NodeStatus, Scene } from "#viewer/types/cluster.d.ts" */
+/** @import { ClusterDiagram, DiagramClient, DiagramEntry, DiagramNode } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramSize, DiagramTheme, TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
 /**
  * The colours of the pages' light theme, for a picture that has no stylesheet.

@@ -9,8 +9,8 @@ import { saleSceneAt } from "#viewer/sale_scene.mjs";
 import { indexSale, isSaleMessage, isSold } from "#viewer/seat_sale.mjs";
 
 /** @import { Site } from "#viewer/types/data.d.ts" */
-/** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { Cluster, DoubleSale, NodeStatus, Scene, SceneIndex, Ticket } from "#viewer/types/cluster.d.ts" */
+/** @import { DoubleSale, Message, Operation, Run, SceneIndex } from "#viewer/types/model.d.ts" */
+/** @import { Cluster, NodeStatus, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;

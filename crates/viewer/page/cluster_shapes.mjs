@@ -3,8 +3,7 @@ import { centreOf } from "#viewer/cluster_layout.mjs";
 import { estimateTextWidth, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box, Point, ShapeAttributes } from "#viewer/types/dom.d.ts" */
-/** @import { Tone, TonedText } from "#viewer/types/cluster.d.ts" */
-/** @import { Curve, Paint } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { Curve, Paint, Tone, TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** The width of bold text, relative to `estimateTextWidth`. */
 export const BOLD_WIDTH_FACTOR = 1.07;

@@ -15,9 +15,8 @@ import { buildElement } from "#viewer/elements.mjs";
 import { renderShape, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @import { DiagramTarget } from "#viewer/types/cluster.d.ts" */
-/** @import { ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { ClusterViewOptions, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { ClusterDiagram, ClusterLayout, ClusterViewOptions } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramTarget, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
 /** @typedef {{ label: string, target: DiagramTarget, box: Box }} Hotspot */
 
 /** @type {DiagramTheme} */

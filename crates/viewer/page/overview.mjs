@@ -9,8 +9,8 @@ import { findHighlights, playbackSpeedAt } from "#viewer/playback_speed.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { Overview, OverviewOptions } from "#viewer/types/cluster.d.ts" */
-/** @import { PlaybackHighlight, SelectOnDiagram, TonedText } from "#viewer/types/cluster.d.ts" */
+/** @import { Overview, OverviewOptions, PlaybackHighlight, SelectOnDiagram } from "#viewer/types/cluster.d.ts" */
+/** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
 /**

@@ -3,8 +3,8 @@
 import { isShownOnDiagram } from "#viewer/cluster_scene.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
 
-/** @import { Interval, Run } from "#viewer/types/model.d.ts" */
-/** @import { FeaturedSale, PlaybackHighlight } from "#viewer/types/cluster.d.ts" */
+/** @import { FeaturedSale, Interval, Run } from "#viewer/types/model.d.ts" */
+/** @import { PlaybackHighlight } from "#viewer/types/cluster.d.ts" */
 
 /** Playback speed, in simulated time per unit of real time, during a highlight. */
 const HIGHLIGHT_SPEED = 1 / 20;

@@ -3,8 +3,8 @@ import { missingQuorumAt } from "#viewer/captions.mjs";
 import { countCopies } from "#viewer/cluster_logs.mjs";
 import { isSold, SALE_WAIT_THRESHOLD_MS, STABLE_LEADER_MS, shownPurchasesAt } from "#viewer/seat_sale.mjs";
 
-/** @import { Operation } from "#viewer/types/model.d.ts" */
-/** @import { Claim, DoubleSale, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
+/** @import { DoubleSale, Operation } from "#viewer/types/model.d.ts" */
+/** @import { Claim, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
 
 /**
  * Returns the sale's part of a scene: the seat, the claims and each customer's ticket.

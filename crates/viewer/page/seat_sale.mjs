@@ -2,8 +2,8 @@
 // and the seats that are sold twice.
 import { requestIdOf } from "#viewer/decode.mjs";
 
-/** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { AppliedCommand, FeaturedSale, Sale, SceneIndex } from "#viewer/types/cluster.d.ts" */
+/** @import { AppliedCommand, FeaturedSale, Message, Operation, Run, Sale } from "#viewer/types/model.d.ts" */
+/** @import { SceneIndex } from "#viewer/types/model.d.ts" */
 
 /** Simulated time in ms after which a customer is shown as waiting. */
 export const SALE_WAIT_THRESHOLD_MS = 300;

@@ -1,7 +1,8 @@
 // The state of the playground's page.
 
 import type { Player } from "#viewer/playback.mjs";
-import type { DiagramTarget, Overview } from "#viewer/types/cluster.d.ts";
+import type { Overview } from "#viewer/types/cluster.d.ts";
+import type { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts";
 import type { MenuAction } from "#viewer/types/dom.d.ts";
 import type { Run } from "#viewer/types/model.d.ts";
 import type { RaftPosition } from "#viewer/types/raft.d.ts";

@@ -1,56 +1,18 @@
 // What the cluster diagrams derive from a run: its scenes, captions and playback.
 
-import type { StateReplay } from "#viewer/node_state.mjs";
-import type { DiagramEntry } from "#viewer/types/cluster_diagram.d.ts";
-import type { DirectedLink } from "#viewer/types/data.d.ts";
+import type { DiagramTarget, Tone, TonedText } from "#viewer/types/cluster_diagram.d.ts";
 import type { Point } from "#viewer/types/dom.d.ts";
-import type { Downtime, Interval, Message, Operation, RoleSpan, Run, VoteCount } from "#viewer/types/model.d.ts";
+import type {
+  Conflict,
+  Downtime,
+  Interval,
+  LogRecord,
+  Operation,
+  Partition,
+  Run,
+  VoteCount,
+} from "#viewer/types/model.d.ts";
 import type { View } from "#viewer/view.mjs";
-
-/** The lookup tables of a run from which its scenes are computed. */
-export interface SceneIndex {
-  roles: Map<number, RoleSpan[]>;
-  shards: number;
-  receipts: Operation[];
-  ends: Float64Array;
-  ofClient: Map<number, Operation[]>;
-  starts: Map<number, Float64Array>;
-  conflicts: Conflict[];
-  clientOf: Map<Message, number>;
-  receiptMessages: Set<Message>;
-  previousOnRoute: Map<Message, Message | undefined>;
-  standby: number | null;
-  /** A cache, keyed by the indexes of the active faults. */
-  sides: Map<string, Partition>;
-  /** Null for a placeholder. */
-  logs: LogIndex | null;
-  sale: Sale | null;
-  featured: FeaturedSale | null;
-}
-
-export interface LogIndex {
-  replay: StateReplay;
-  deletions: (LogRecord & { node: number; t: number })[];
-  /** For a system other than Raft, the writes that each node applied. A node has one until its disk is wiped. */
-  writes: Map<number, (Interval & { operation: Operation })[]>;
-  highestIndex: number;
-}
-
-export interface LogRecord extends Pick<DiagramEntry, "state" | "index" | "term"> {
-  operation: Operation | undefined;
-}
-
-export interface Conflict {
-  operations: Operation[];
-  at: number;
-}
-
-export interface Partition {
-  links: DirectedLink[];
-  /** The same links, as `"from to"`. */
-  blockedLinks: Set<string>;
-  sides: number[][];
-}
 
 export interface NodeStatus {
   node: number;
@@ -81,45 +43,10 @@ export interface Scene extends Cluster {
   caption?: TonedText[];
 }
 
-export type Tone = "" | "good" | "bad" | "grey";
-
-export interface TonedText {
-  text: string;
-  tone: Tone;
-}
-
 export interface Ticket extends TonedText {
   client: number;
   since: number;
   isVoid?: boolean;
-}
-
-export interface Sale {
-  purchases: Operation[];
-  messages: Map<Message, Operation>;
-  /** For each seat, the clients that request it. */
-  customersBySeat: Set<number>[];
-  applied: AppliedCommand[];
-  doubleSales: DoubleSale[];
-  /** Times by request ID. */
-  acknowledged: Map<string, number>;
-}
-
-export interface AppliedCommand {
-  node: number;
-  t: number;
-  requestId: string;
-}
-
-export interface DoubleSale extends Conflict {
-  key: number;
-  resolution: { t: number; node: number; winner: Operation; loser: Operation } | null;
-}
-
-export interface FeaturedSale extends Interval {
-  key: number;
-  purchases: Operation[];
-  intervals: Interval[];
 }
 
 /** The details of each kind of claim. */
@@ -167,13 +94,6 @@ export type Claim<Kinds extends ClaimKind = ClaimKind> = {
   [Kind in Kinds]: { kind: Kind } & ClaimDetails[Kind];
 }[Kinds];
 export type ClaimSentences = { [Kind in ClaimKind]: [Tone, (claim: Claim<Kind>, run: Run) => string] };
-
-/** A part of the diagram. One field is set. */
-export interface DiagramTarget {
-  node?: number;
-  link?: number[];
-  client?: number;
-}
 
 export type SelectOnDiagram = (run: Run, target: DiagramTarget, position: Point) => void;
 

@@ -1,6 +1,5 @@
 // A cluster diagram as plain data, and its layout. Nothing here refers to a run, so any page can build a diagram.
 
-import type { DiagramTarget, TonedText } from "#viewer/types/cluster.d.ts";
 import type { DirectedLink } from "#viewer/types/data.d.ts";
 import type { Box, Point } from "#viewer/types/dom.d.ts";
 
@@ -14,6 +13,13 @@ export interface ClusterDiagram {
   messages?: DiagramMessage[];
   /** If set, each node is a row of a table with this many log indexes, as in figure 7 of the Raft paper. */
   logColumns?: number;
+}
+
+export type Tone = "" | "good" | "bad" | "grey";
+
+export interface TonedText {
+  text: string;
+  tone: Tone;
 }
 
 export interface ClusterSite {
@@ -61,6 +67,13 @@ export interface DiagramClient {
 export interface DiagramTicket extends TonedText {
   isVoid?: boolean;
   opacity?: number;
+}
+
+/** A part of the diagram. One field is set. */
+export interface DiagramTarget {
+  node?: number;
+  link?: number[];
+  client?: number;
 }
 
 export interface DiagramMessage {

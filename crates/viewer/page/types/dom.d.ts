@@ -1,10 +1,5 @@
 // Elements and geometry.
 
-import type { RaftView } from "#viewer/raft_view.mjs";
-import type { Run } from "#viewer/types/model.d.ts";
-import type { TourStop } from "#viewer/types/timeline.d.ts";
-import type { View } from "#viewer/view.mjs";
-
 /** Attributes, and listeners whose names start with `on`. Null and false omit an attribute. */
 export type Attributes = Record<string, string | number | boolean | null | EventListener>;
 
@@ -40,13 +35,4 @@ export interface Point {
 export interface Box extends Point {
   width: number;
   height: number;
-}
-
-declare global {
-  /** The viewer's state, for the playground, the browser's console and tests. */
-  var schism: { runs: Run[]; view: View; stops: TourStop[]; raftView: RaftView };
-
-  interface Window {
-    schism?: typeof schism;
-  }
 }

@@ -2,8 +2,17 @@
 
 import type { StateReplay } from "#viewer/node_state.mjs";
 import type { RaftSteps } from "#viewer/raft_steps.mjs";
-import type { SceneIndex } from "#viewer/types/cluster.d.ts";
-import type { Cell, DropReason, FaultData, Outcome, Role, Site, SpanCategory } from "#viewer/types/data.d.ts";
+import type { DiagramEntry } from "#viewer/types/cluster_diagram.d.ts";
+import type {
+  Cell,
+  DirectedLink,
+  DropReason,
+  FaultData,
+  Outcome,
+  Role,
+  Site,
+  SpanCategory,
+} from "#viewer/types/data.d.ts";
 
 export interface Interval {
   from: number;
@@ -288,4 +297,77 @@ export interface TracedRequest {
   ended: number | null;
   served: boolean | null;
   spans: { category: SpanCategory; description: string; from: number; duration: number }[];
+}
+
+/** The lookup tables of a run from which its scenes are computed. */
+export interface SceneIndex {
+  roles: Map<number, RoleSpan[]>;
+  shards: number;
+  receipts: Operation[];
+  ends: Float64Array;
+  ofClient: Map<number, Operation[]>;
+  starts: Map<number, Float64Array>;
+  conflicts: Conflict[];
+  clientOf: Map<Message, number>;
+  receiptMessages: Set<Message>;
+  previousOnRoute: Map<Message, Message | undefined>;
+  standby: number | null;
+  /** A cache, keyed by the indexes of the active faults. */
+  sides: Map<string, Partition>;
+  /** Null for a placeholder. */
+  logs: LogIndex | null;
+  sale: Sale | null;
+  featured: FeaturedSale | null;
+}
+
+export interface LogIndex {
+  replay: StateReplay;
+  deletions: (LogRecord & { node: number; t: number })[];
+  /** For a system other than Raft, the writes that each node applied. A node has one until its disk is wiped. */
+  writes: Map<number, (Interval & { operation: Operation })[]>;
+  highestIndex: number;
+}
+
+export interface LogRecord extends Pick<DiagramEntry, "state" | "index" | "term"> {
+  operation: Operation | undefined;
+}
+
+export interface Conflict {
+  operations: Operation[];
+  at: number;
+}
+
+export interface Partition {
+  links: DirectedLink[];
+  /** The same links, as `"from to"`. */
+  blockedLinks: Set<string>;
+  sides: number[][];
+}
+
+export interface Sale {
+  purchases: Operation[];
+  messages: Map<Message, Operation>;
+  /** For each seat, the clients that request it. */
+  customersBySeat: Set<number>[];
+  applied: AppliedCommand[];
+  doubleSales: DoubleSale[];
+  /** Times by request ID. */
+  acknowledged: Map<string, number>;
+}
+
+export interface AppliedCommand {
+  node: number;
+  t: number;
+  requestId: string;
+}
+
+export interface DoubleSale extends Conflict {
+  key: number;
+  resolution: { t: number; node: number; winner: Operation; loser: Operation } | null;
+}
+
+export interface FeaturedSale extends Interval {
+  key: number;
+  purchases: Operation[];
+  intervals: Interval[];
 }
