@@ -4,7 +4,7 @@
 //! must be a new member with a new ID (Raft dissertation, section 3.8). Under its old ID, it could vote twice in a term.
 //! It would also find itself in old configurations while it replays the log, and could elect itself under one of them.
 
-use crate::storage::bootstrap::Incarnation;
+use crate::storage::state_types::Incarnation;
 use schism_core::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -4,24 +4,13 @@
 //! for a new cluster, replaced machines would found a second one (Raft dissertation, section 4.4).
 
 use super::disk_layout;
-use super::state_types::{DurableLog, EngineTypes, StateChange};
+use super::state_types::{DurableLog, EngineTypes, Incarnation, StateChange};
 use schism_core::host::Host;
 use schism_core::systems::BootstrapPolicy;
 use schism_core::systems::row_database::Database;
-use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
-
-/// The identity of a node's data. It survives a restart, but not the loss of the disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Incarnation {
-    /// The disk with which the node founded the cluster. In a system whose IDs never change, this is also a later disk
-    /// that has caught up.
-    Founder,
-    /// A later disk, with a random number.
-    Replacement(u64),
-}
 
 /// The option with which an operator starts a founding member, like etcd's `--initial-cluster-state new`.
 #[derive(Debug, Clone)]

@@ -3,7 +3,6 @@
 //! The representation is the same in memory and on disk, and for every consensus engine. Engine-specific types are
 //! defined by [`EngineTypes`].
 
-use super::bootstrap::Incarnation;
 use crate::kv::ClientSession;
 use crate::kv::{ApplyResult, KvStore};
 use schism_core::kv::{Command, Key, Value};
@@ -68,6 +67,16 @@ pub enum LogPayload<E: EngineTypes> {
     Command(Command),
     /// A membership change.
     Members(E::Members),
+}
+
+/// The identity of a node's data. It survives a restart, but not the loss of the disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Incarnation {
+    /// The disk with which the node founded the cluster. In a system whose IDs never change, this is also a later disk
+    /// that has caught up.
+    Founder,
+    /// A later disk, with a random number.
+    Replacement(u64),
 }
 
 /// A node's persistent state other than the state machine: the protocol state (Raft paper, figure 2) and the latest

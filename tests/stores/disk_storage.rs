@@ -3,7 +3,7 @@
 
 use schism_core::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_core::executor::host_task::ProcessFuture;
-use schism_core::executor::process_table::{NodePanic, StorageFailure};
+use schism_core::executor::process_table::StorageFailure;
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;

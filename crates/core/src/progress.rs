@@ -5,6 +5,9 @@
 
 use crate::history::text_escaping::escape_control_chars;
 use crate::host::lock;
+use crate::scenario::MeasurementRun;
+use crate::trace::time::ScenarioTime;
+use std::cell::OnceCell;
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, Once, Weak};
 use std::time::Duration;
@@ -123,6 +126,59 @@ pub fn print_line(line: &str) {
     let erase_bar = if stderr.is_terminal() { "\r\x1b[K" } else { "" };
     // A write error cannot be reported.
     let _ = writeln!(stderr, "{erase_bar}{}", escape_control_chars(line));
+}
+
+/// Returns what the run with this seed measures, if it is a measurement.
+fn measured_quantity(seed: u64) -> Option<String> {
+    let latency_seed = MeasurementRun::Latency.seed();
+    let size_seeds = MeasurementRun::Size(1).seed()..MeasurementRun::Failover(0).seed();
+
+    if seed == latency_seed {
+        Some("the latency".to_owned())
+    } else if size_seeds.contains(&seed) {
+        Some(format!("a cluster of {}", seed - latency_seed))
+    } else {
+        let index = MeasurementRun::FAILOVERS.iter().position(|run| run.seed() == seed)?;
+        Some(format!("failover and restart (attempt {})", index + 1))
+    }
+}
+
+/// Names the run with this seed in a line of progress.
+pub(crate) fn describe_run(seed: u64) -> String {
+    match measured_quantity(seed) {
+        Some(quantity) => format!("the run that measures {quantity}"),
+        None => format!("seed {seed}"),
+    }
+}
+
+/// The progress of a measurement after its warm-up.
+pub(crate) struct MeasurementProgress {
+    seed: u64,
+    activity: OnceCell<Activity>,
+}
+
+impl MeasurementProgress {
+    /// Returns `None` unless `seed` is that of a measurement.
+    pub(crate) fn from_seed(seed: u64) -> Option<MeasurementProgress> {
+        measured_quantity(seed)?;
+        Some(MeasurementProgress {
+            seed,
+            activity: OnceCell::new(),
+        })
+    }
+
+    /// Reports the time of the run, whose workload and faults end at `quiet_from`.
+    pub(crate) fn update(&self, now: ScenarioTime, quiet_from: ScenarioTime) {
+        if now == ScenarioTime::ZERO {
+            return;
+        }
+
+        let activity = self.activity.get_or_init(|| Activity::begin(describe_run(self.seed)));
+        activity.set_position(now.min(quiet_from).since_start(), quiet_from.since_start());
+        if now >= quiet_from {
+            activity.set_step("waiting for every node to serve the final requests");
+        }
+    }
 }
 
 #[cfg(test)]

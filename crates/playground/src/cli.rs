@@ -1,7 +1,7 @@
 //! `schism playground`: serves the playground on localhost.
 
-use crate::class::ClassRoutes;
 use crate::class::phone_api::CONNECTION_LIMITS;
+use crate::class::routes::ClassRoutes;
 use crate::class::shared_class::SharedClass;
 use crate::class::state::{Ports, Record};
 use crate::complete_executable::run_worker;

@@ -142,6 +142,19 @@ pub struct SiteConfig {
     pub standby: bool,
 }
 
+impl SiteConfig {
+    /// Creates a site with the given numbers of nodes and clients.
+    pub fn new(name: &str, nodes: u16, clients: u16) -> SiteConfig {
+        SiteConfig {
+            name: name.into(),
+            nodes,
+            clients,
+            witness: false,
+            standby: false,
+        }
+    }
+}
+
 /// One-way latencies in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

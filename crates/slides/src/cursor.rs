@@ -2,8 +2,8 @@
 
 use crate::error::{SlideError, find_name};
 use crate::fact::Fact;
-use crate::presentation::ShownRun;
 use crate::run_state::RunState;
+use crate::shown_run::ShownRun;
 use crate::slide::Conditions;
 use schism_core::trace::time::ScenarioTime;
 

@@ -1,7 +1,8 @@
 //! A file of slides, with the scenarios and systems that they show.
 
 use crate::error::{DeckError, SlideError, find_name};
-use crate::presentation::{Presentation, ShownRun};
+use crate::presentation::Presentation;
+use crate::shown_run::ShownRun;
 use crate::slide::Slide;
 use schism_core::rng::hash_bytes;
 use schism_core::run::{RunOptions, System, run};

@@ -15,13 +15,15 @@ mod fact;
 mod page;
 mod presentation;
 mod run_state;
+mod shown_run;
 mod slide;
 mod truncation;
 
 pub use deck::Deck;
 pub use error::{DeckError, SlideError, SlideErrorKind};
 pub use page::SCRIPT_MODULES;
-pub use presentation::{CheckedQuestion, CheckedSlide, Presentation, ShownRun};
+pub use presentation::{CheckedQuestion, CheckedSlide, Presentation};
 pub use run_state::{NodeState, RunState};
+pub use shown_run::ShownRun;
 pub use slide::{Conditions, Question, Slide};
 pub use truncation::truncate_run;

@@ -2,12 +2,10 @@
 
 use crate::cursor::Cursor;
 use crate::error::{SlideError, find_name};
+use crate::shown_run::ShownRun;
 use crate::slide::{Question, Slide};
-use schism_core::report::html::viewer_data::{compress_to_base64, runs_to_json};
-use schism_core::run::CompletedRun;
 use schism_core::trace::time::ScenarioTime;
-use serde::{Serialize, Serializer};
-use serde_json::json;
+use serde::Serialize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -19,26 +17,6 @@ const NARRATION_CHARS: RangeInclusive<usize> = 1..=180;
 const HEADING_CHARS: RangeInclusive<usize> = 1..=220;
 /// The choices share this length equally.
 const MAX_CHARS_OF_CHOICES: usize = 120;
-
-/// A run that slides can show.
-#[derive(Serialize)]
-pub struct ShownRun {
-    /// The name by which slides refer to the run.
-    pub name: String,
-    /// The text above its picture.
-    pub title: String,
-    /// The run, which is serialized in the encoding of the viewer.
-    #[serde(rename = "data", serialize_with = "serialize_run")]
-    pub run: CompletedRun,
-}
-
-fn serialize_run<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
-    let mut data = runs_to_json(std::slice::from_ref(run), None);
-
-    // No slide shows the verdict or the metrics, which would reveal how a truncated run ends.
-    data["systems"][0]["outcome"] = json!({"system": run.outcome.system, "violations": run.outcome.violations});
-    compress_to_base64(&data.to_string()).serialize(serializer)
-}
 
 /// A [`Slide`] with times in place of its events, and values in place of its facts.
 #[derive(Debug, Clone, Serialize)]

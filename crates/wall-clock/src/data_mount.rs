@@ -1,7 +1,6 @@
 //! Shows a node's data at the path that its system file names. All nodes use that path, so each process gets its own mount
 //! namespace.
 
-use crate::node_processes::DATA_ROOT;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use schism_process::{MountNamespace, MountPoint};
@@ -9,6 +8,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+
+/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
+/// because it exists on every Linux system and mounting over it hides no programs.
+pub(crate) const DATA_ROOT: &str = "/dev/shm";
 
 const NONE: Option<&str> = None;
 

@@ -1,6 +1,6 @@
 //! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults.
 
-use super::data_mount::spawn_with_data_at;
+use super::data_mount::{DATA_ROOT, spawn_with_data_at};
 use super::network_namespaces::NetworkNamespaces;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -12,10 +12,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Instant;
-
-/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
-/// because it exists on every Linux system and mounting over it hides no programs.
-pub(crate) const DATA_ROOT: &str = "/dev/shm";
 
 /// The failure of one of a node's processes.
 #[derive(Debug, thiserror::Error)]

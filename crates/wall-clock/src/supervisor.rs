@@ -3,9 +3,10 @@
 //! The supervisor is the first process in its PID namespace. When the supervisor exits for any reason, the kernel
 //! therefore kills all other processes of the run.
 
+use super::data_mount::DATA_ROOT;
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
-use super::node_processes::{DATA_ROOT, NodeProcesses, data_dir};
+use super::node_processes::{NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::real_hosts::RealHosts;
 use super::run_driver::RunDriver;

@@ -2,8 +2,8 @@
 
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::case_study::CaseStudy;
-use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::parse_choice;
+use crate::lessons::validation_error::ValidationError;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use crate::report::terminal_text::format_introduction;
 use schism_commands::{CliError, CommandStatus, Terminal};

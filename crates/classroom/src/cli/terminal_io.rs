@@ -1,6 +1,6 @@
 //! Terminal input and output shared by lessons and case studies.
 
-use crate::lessons::model_trait::ValidationError;
+use crate::lessons::validation_error::ValidationError;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, Terminal};
 use std::io::{IsTerminal, stderr, stdin};

@@ -9,9 +9,10 @@
 
 use super::choice_simulation::{self, CriterionResult};
 use super::lesson_file::find_lesson;
-use super::model_trait::{LessonModel, ValidationError};
+use super::model_trait::LessonModel;
 use super::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
+use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
 use schism_core::metrics::request_spans::RequestTimeline;
 use schism_core::rng;

@@ -6,11 +6,12 @@
 //! with modified parameters, the runs determine which choices are correct.
 
 use super::model_description::LessonVariant;
-use super::model_trait::{LessonModel, ValidationError};
+use super::model_trait::LessonModel;
 use super::predictions::{
     Measurement, Prediction, boolean_statement, claim_names, claim_unit, format_quantity, is_predicted, measured_value,
 };
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
+use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
 use schism_core::run::RunError;
 use schism_core::scenario::name_suggestions::allowed_names_help;

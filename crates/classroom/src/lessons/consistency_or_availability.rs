@@ -12,13 +12,13 @@ use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
     OperationFilter, OperationKind, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
-    partition_derived_values, percent_served, run_checked, settled_period, site,
+    partition_derived_values, percent_served, run_checked, settled_period,
 };
 use super::simulation_helpers::Period;
 use schism_core::fault::schedule::Fault;
 use schism_core::kv::Op;
 use schism_core::run::{CompletedRun, RunError, System, generate};
-use schism_core::scenario::{RunSpec, Scenario};
+use schism_core::scenario::{RunSpec, Scenario, SiteConfig};
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde::{Deserialize, Serialize};
@@ -160,8 +160,8 @@ impl ConsistencyOrAvailability {
     fn scenario(&self, setup: &VariantSetup) -> Scenario {
         let mut scenario = builtin_scenario("split-brain");
         scenario.settings.sites = vec![
-            site("east", self.east, 2 * CLIENTS_PER_ROLE),
-            site("west", self.west, 2 * CLIENTS_PER_ROLE),
+            SiteConfig::new("east", self.east, 2 * CLIENTS_PER_ROLE),
+            SiteConfig::new("west", self.west, 2 * CLIENTS_PER_ROLE),
         ];
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);

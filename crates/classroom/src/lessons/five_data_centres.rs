@@ -11,7 +11,7 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
-    OperationFilter, OperationKind, availability_table, builtin_scenario, majority, percent_served, run_checked, site,
+    OperationFilter, OperationKind, availability_table, builtin_scenario, majority, percent_served, run_checked,
     timeout_s,
 };
 use super::simulation_helpers::{Period, timed_fault};
@@ -92,11 +92,11 @@ fn leader_city(variant: &str) -> &'static str {
 fn sites(variant: &str) -> Vec<SiteConfig> {
     let mut sites = Vec::new();
     for &(city, nodes) in voters(variant) {
-        sites.push(site(city, nodes, 1));
+        sites.push(SiteConfig::new(city, nodes, 1));
     }
     for city in CITIES {
         if !sites.iter().any(|site| site.name == city) {
-            sites.push(site(city, 0, 1));
+            sites.push(SiteConfig::new(city, 0, 1));
         }
     }
     sites

@@ -5,11 +5,12 @@
 //! [`LessonFile::explain`](super::LessonFile::explain) has the measurements.
 
 use super::choice_simulation;
-use super::model_trait::{LessonModel, ValidationError};
+use super::model_trait::LessonModel;
 use super::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
 use super::text_template::TextValues;
+use super::validation_error::ValidationError;
 use schism_core::rng;
 use schism_core::run::RunError;
 use serde::Deserialize;
@@ -109,6 +110,26 @@ impl LessonText {
             fill_slide(slide, values)?;
         }
         Ok(lesson)
+    }
+
+    /// Returns the slides before the first question.
+    pub(super) fn introductory_slides(&self) -> &[LessonSlide] {
+        let count = self.slides.iter().take_while(|slide| slide.question.is_none()).count();
+        &self.slides[..count]
+    }
+
+    /// Returns the text before the questions for a reader without pictures: a paragraph for each introductory slide,
+    /// and then the background.
+    pub fn introduction(&self) -> String {
+        let mut text = String::new();
+        for slide in self.introductory_slides() {
+            if let Some(title) = &slide.title
+                && !slide.text.is_empty()
+            {
+                text += &format!("{title}. {}\n\n", slide.text);
+            }
+        }
+        text + &self.background
     }
 
     /// Returns the background, the takeaway, the narration, and every prompt, choice and explanation.

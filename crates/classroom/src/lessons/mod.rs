@@ -3,6 +3,7 @@
 //!
 //! * [`lesson_registry`]: the list of lessons.
 //! * [`model_trait`]: the trait that a lesson's code implements.
+//! * [`validation_error`]: the error for invalid parameters, lessons and answers.
 //! * [`predictions`]: predictions paired with measurements.
 //! * [`lesson_file`], `model_description`: the TOML formats.
 //! * [`lesson_text`]: the text and questions for a class.
@@ -42,6 +43,7 @@ pub mod raft_script;
 mod request_tracing;
 pub mod slide_text;
 pub mod text_template;
+pub mod validation_error;
 pub mod variant_comparison;
 
 mod components;

@@ -6,6 +6,7 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
 use super::text_template::TextValues;
+use super::validation_error::ValidationError;
 use schism_core::fault::schedule::Fault;
 use schism_core::metrics::request_spans::RequestTimeline;
 use schism_core::run::{CompletedRun, RunError};
@@ -19,25 +20,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use toml::Spanned;
 use toml::de::DeValue;
-
-/// An error in parameters, a lesson or an answer.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem}; {help}")]
-pub struct ValidationError {
-    /// A description of the problem.
-    pub problem: String,
-    /// The remedy, or the allowed values.
-    pub help: String,
-}
-
-impl ValidationError {
-    pub(crate) fn new(problem: impl Into<String>, help: impl Into<String>) -> ValidationError {
-        ValidationError {
-            problem: problem.into(),
-            help: help.into(),
-        }
-    }
-}
 
 /// A request of the workload. Arrivals are generated before the run and are the same for every variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -3,7 +3,7 @@
 //! A prediction is a function of the lesson's parameters alone and never sees a run. It is matched with a measurement
 //! by name. A prediction without a measurement does not hold, so a claim cannot pass merely because nothing checked it.
 
-use super::model_trait::ValidationError;
+use super::validation_error::ValidationError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

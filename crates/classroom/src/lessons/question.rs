@@ -1,8 +1,8 @@
 //! A lesson's questions, their possible answers, and the grading of one answer.
 
-use super::model_trait::ValidationError;
 use super::predictions::{CheckedClaim, Prediction};
 use super::text_template::TextValues;
+use super::validation_error::ValidationError;
 use schism_core::rng;
 use serde::{Deserialize, Serialize};
 

@@ -3,12 +3,13 @@
 //! A script decides when each node times out, which links work and where each client request goes. The nodes' own
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
-use super::replication_helpers::site;
 use schism_core::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::kv::{Key, Op};
 use schism_core::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism_core::scenario::{FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, TimingConfig, find_built_in};
+use schism_core::scenario::{
+    FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
+};
 use schism_core::trace::time::ScenarioTime;
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
@@ -183,7 +184,7 @@ impl RaftScript {
         let mut sites: Vec<_> = self
             .sites
             .iter()
-            .map(|&(name, nodes)| site(name, nodes, no_clients))
+            .map(|&(name, nodes)| SiteConfig::new(name, nodes, no_clients))
             .collect();
         if let Some(highest_client) = spec.script.iter().map(|op| op.client as u16).max() {
             sites[0].clients = highest_client + 1;

@@ -14,7 +14,7 @@ use schism_core::metrics::operation_spans;
 use schism_core::metrics::request_spans::RequestTimeline;
 use schism_core::run::{CompletedRun, RunError, RunOptions, RunOutcome};
 use schism_core::run::{System, execute};
-use schism_core::scenario::{RunSettings, RunSpec, Scenario, SiteConfig, find_built_in};
+use schism_core::scenario::{RunSettings, RunSpec, Scenario, find_built_in};
 use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId};
 use std::collections::BTreeSet;
@@ -24,17 +24,6 @@ pub(crate) fn builtin_scenario(name: &str) -> Scenario {
     find_built_in(name)
         .expect("the lesson's scenario is built in")
         .prefer_fast()
-}
-
-/// Creates a site with the given numbers of nodes and clients.
-pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> SiteConfig {
-    SiteConfig {
-        name: name.into(),
-        nodes,
-        clients,
-        witness: false,
-        standby: false,
-    }
 }
 
 /// Returns the size of the smallest majority of `voters`.

@@ -1,6 +1,5 @@
 //! The slides of a lesson as its file has them. Their braces hold the lesson's [placeholders](super::text_template).
 
-use super::lesson_text::LessonText;
 use super::text_template::{TemplateError, TextValues};
 use schism_slides::{Conditions, Question, Slide};
 use serde::Deserialize;
@@ -19,28 +18,6 @@ pub enum SlideQuestion {
     Number(usize),
     /// A question that only the slide asks.
     Own(Question),
-}
-
-impl LessonText {
-    /// Returns the slides before the first question.
-    pub(super) fn introductory_slides(&self) -> &[LessonSlide] {
-        let count = self.slides.iter().take_while(|slide| slide.question.is_none()).count();
-        &self.slides[..count]
-    }
-
-    /// Returns the text before the questions for a reader without pictures: a paragraph for each introductory slide,
-    /// and then the background.
-    pub fn introduction(&self) -> String {
-        let mut text = String::new();
-        for slide in self.introductory_slides() {
-            if let Some(title) = &slide.title
-                && !slide.text.is_empty()
-            {
-                text += &format!("{title}. {}\n\n", slide.text);
-            }
-        }
-        text + &self.background
-    }
 }
 
 /// Fills in the placeholders in the texts and conditions of `slide`.

@@ -9,7 +9,7 @@ use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
     OperationFilter, OperationKind, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table,
-    majority, partition, percent_served, run_checked, site,
+    majority, partition, percent_served, run_checked,
 };
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism_core::fault::kinds::Crash;
@@ -113,20 +113,20 @@ impl SplitBrain {
     fn sites(&self, variant: &str) -> Vec<SiteConfig> {
         if variant == WITNESS {
             return vec![
-                site("west", self.west_with_witness, CLIENTS_PER_SITE),
-                site("east", self.east_with_witness, CLIENTS_PER_SITE),
+                SiteConfig::new("west", self.west_with_witness, CLIENTS_PER_SITE),
+                SiteConfig::new("east", self.east_with_witness, CLIENTS_PER_SITE),
                 SiteConfig {
                     witness: true,
-                    ..site("north", 1, 0)
+                    ..SiteConfig::new("north", 1, 0)
                 },
             ];
         }
 
         let east = SiteConfig {
             standby: true,
-            ..site("east", self.east, CLIENTS_PER_SITE)
+            ..SiteConfig::new("east", self.east, CLIENTS_PER_SITE)
         };
-        vec![site("west", self.west, CLIENTS_PER_SITE), east]
+        vec![SiteConfig::new("west", self.west, CLIENTS_PER_SITE), east]
     }
 
     /// Returns the faults that a variant has in addition to the partition.

@@ -11,7 +11,7 @@
 //! condition that uses one is neither true nor false, so both of its branches are left out.
 
 use super::model_description::as_number;
-use super::model_trait::ValidationError;
+use super::validation_error::ValidationError;
 use minijinja::{Environment, Value};
 use schism_core::scenario::name_suggestions::allowed_names_help;
 use std::collections::BTreeMap;

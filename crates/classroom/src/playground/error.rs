@@ -2,7 +2,7 @@
 
 use crate::lessons::case_study::case_names;
 use crate::lessons::lesson_registry::lesson_names;
-use crate::lessons::model_trait::ValidationError;
+use crate::lessons::validation_error::ValidationError;
 use crate::report::student_submission::InvalidStudentId;
 use schism_core::rng::seed_range::SeedError;
 use schism_core::run::RunError;

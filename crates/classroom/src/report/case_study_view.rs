@@ -4,8 +4,8 @@ use super::terminal_text::{Grade, format_choice, format_choices, format_grade, s
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
 use crate::lessons::evidence_tables::decimal_millis;
-use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::{choice_letter, parse_choice};
+use crate::lessons::validation_error::ValidationError;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline};
 use schism_core::report::json_lines::to_json_line;
 use schism_core::run::RunError;

@@ -1,6 +1,6 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
-use super::run_outcome::has_roles;
+use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
 use schism_core::check::leader_tenures::{acks_during_overlaps, overlaps};
 use schism_core::check::{CheckName, format_seconds};
 use schism_core::compare::{has_expectation, unmet_expectations};
@@ -18,8 +18,6 @@ const LABEL_WIDTH: usize = 28;
 const GAP: usize = 2;
 /// The maximum number of systems that fit side by side.
 const MAX_COLUMNS: usize = 3;
-/// The shortest duration that does not round to `0.0 s`.
-pub(super) const MIN_DURATION_S: f64 = 0.05;
 
 /// Renders the table, followed by the definition of availability. Systems that do not fit side by side continue in
 /// further tables.
@@ -342,20 +340,5 @@ fn two_writers_cell(run: &CompletedRun) -> Cell {
         Cell::highlighted("yes", Highlight::Bad)
     } else {
         Cell::highlighted("no", Highlight::Good)
-    }
-}
-
-/// Returns whether two leaders both acknowledged writes.
-pub(super) fn has_two_writers(run: &CompletedRun) -> bool {
-    // One write on each leader is a split-brain, but has no duration.
-    run.outcome.two_writers_s > 0.0 || run.outcome.violates(CheckName::SplitBrain)
-}
-
-/// Describes something that occurred for `duration_s` seconds.
-pub(super) fn describe_occurrence(duration_s: f64) -> String {
-    if duration_s < MIN_DURATION_S {
-        "briefly".into()
-    } else {
-        format!("for {duration_s:.1} s")
     }
 }

@@ -9,6 +9,7 @@
 
 mod comparison_rows;
 mod fault_table;
+mod leadership;
 pub(crate) mod log_text;
 pub(crate) mod partition_grid;
 pub mod perfetto_export;

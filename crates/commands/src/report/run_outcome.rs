@@ -1,6 +1,6 @@
 //! The report of one run: its verdict and metrics.
 
-use super::comparison_rows::{MIN_DURATION_S, describe_occurrence, has_two_writers};
+use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
 use super::report_trait::Report;
 use schism_core::check::{CheckName, format_seconds};
 use schism_core::history::text_escaping::escape_control_chars;
@@ -14,7 +14,6 @@ use schism_core::report::text::TextBuilder;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_core::sweep::group_by_reason;
-use schism_core::trace::EventKind;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
@@ -95,12 +94,6 @@ fn write_rows(text: &mut TextBuilder, name: &str, values: impl IntoIterator<Item
         let label = if index == 0 { name } else { "" };
         write_metric(text, label, value);
     }
-}
-
-/// Returns `true` if a node has reported a role. Otherwise, the run has no leaders to count.
-pub(super) fn has_roles(run: &CompletedRun) -> bool {
-    let mut events = run.trace.events.iter();
-    events.any(|event| matches!(event.kind, EventKind::Role { .. }))
 }
 
 /// Appends the properties by status, and the features and faults that a passing run has not tested.

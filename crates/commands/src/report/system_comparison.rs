@@ -1,6 +1,7 @@
 //! The report of a comparison, which shows several systems under the same faults side by side.
 
-use super::comparison_rows::{MIN_DURATION_S, render_table};
+use super::comparison_rows::render_table;
+use super::leadership::MIN_DURATION_S;
 use super::report_trait::Report;
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;

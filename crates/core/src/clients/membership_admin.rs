@@ -4,13 +4,12 @@
 //! The admin client runs on a client host and is subject to that host's partitions. It tries each node in turn, follows
 //! leader hints, and retries until a node reports success or a different membership is requested.
 
-use super::shared_state::SharedClientState;
+use super::shared_state::{MemberAbsence, SharedClientState};
 use crate::fault::schedule::FaultSubject;
 use crate::host::{Host, SimStateAccess};
 use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
 use crate::trace::time::ScenarioTime;
 use crate::trace::{HostId, HostSet};
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,19 +18,6 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest timeout of a request.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// A period in which a node may not have been a member of the cluster.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct MemberAbsence {
-    /// The node.
-    pub node: HostId,
-    /// The time of the first request to remove or replace it.
-    #[serde(rename = "from_ns")]
-    pub from: ScenarioTime,
-    /// The time at which its addition was confirmed, or `ScenarioTime::NEVER` until then.
-    #[serde(rename = "until_ns")]
-    pub until: ScenarioTime,
-}
 
 /// The order in which requests go to the nodes. A hint only interrupts the rotation, because a deposed leader and its
 /// followers could otherwise keep the client from reaching any other node.

@@ -25,7 +25,7 @@ pub mod ticket_sale;
 mod warm_up;
 pub mod workload_config;
 
-pub use membership_admin::MemberAbsence;
+pub use shared_state::MemberAbsence;
 pub use ticket_sale::InteractiveCustomers;
 pub use warm_up::WarmUpTimeout;
 pub use workload_config::ClientLoadConfig;
@@ -37,7 +37,7 @@ use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
 use crate::host::{Host, SimStateAccess};
 use crate::kv::{Key, RequestId, Value};
-use crate::plan::MeasurementProgress;
+use crate::progress::MeasurementProgress;
 use crate::scenario::ScriptedOp;
 use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture, wire_codec};

@@ -2,7 +2,6 @@
 
 use super::attempt_log::AttemptLog;
 use super::load_balancer::LoadBalancer;
-use super::membership_admin::MemberAbsence;
 use super::node_recovery::NodeRecovery;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
@@ -10,8 +9,9 @@ use crate::fault::topology::Topology;
 use crate::history::{History, Operation};
 use crate::sim::SimulationSpec;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
-use crate::trace::HostSet;
 use crate::trace::time::{DurationExt, ScenarioTime};
+use crate::trace::{HostId, HostSet};
+use serde::{Deserialize, Serialize};
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,6 +23,19 @@ pub(super) const IDS_PER_CLIENT: u32 = 10_000;
 const BACK_OFF_DIVISOR: u32 = 8;
 /// The shortest time to recover, as a multiple of the duration of the warm-up. A restart may take as long as the start.
 const RECOVERY_WARM_UPS: u32 = 3;
+
+/// A period in which a node may not have been a member of the cluster.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct MemberAbsence {
+    /// The node.
+    pub node: HostId,
+    /// The time of the first request to remove or replace it.
+    #[serde(rename = "from_ns")]
+    pub from: ScenarioTime,
+    /// The time at which its addition was confirmed, or `ScenarioTime::NEVER` until then.
+    #[serde(rename = "until_ns")]
+    pub until: ScenarioTime,
+}
 
 pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,

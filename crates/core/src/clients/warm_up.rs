@@ -3,8 +3,7 @@
 use super::client::Client;
 use super::final_requests::UsedWrites;
 use crate::host::SimStateAccess;
-use crate::plan::describe_run;
-use crate::progress::Activity;
+use crate::progress::{Activity, describe_run};
 use crate::trace::{Event, EventKind};
 use std::fmt;
 use std::future::poll_fn;

@@ -1,68 +1,13 @@
-//! Extracts the times and features of a system from one of its measurements, and reports their progress.
+//! Extracts the times and features of a system from one of its measurements.
 
 use crate::check::leader_tenures;
 use crate::fault::schedule::FaultKind;
 use crate::history::Operation;
-use crate::progress::Activity;
-use crate::scenario::{Measurement, MeasurementRun, SystemProfile};
+use crate::scenario::{Measurement, SystemProfile};
 use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::trace::{EventKind, HostId, KeyScope, Role};
 use crate::verdict::outcome::CompletedRun;
-use std::cell::OnceCell;
 use std::time::Duration;
-
-/// Returns what the run with this seed measures, if it is a measurement.
-fn measured_quantity(seed: u64) -> Option<String> {
-    let latency_seed = MeasurementRun::Latency.seed();
-    let size_seeds = MeasurementRun::Size(1).seed()..MeasurementRun::Failover(0).seed();
-
-    if seed == latency_seed {
-        Some("the latency".to_owned())
-    } else if size_seeds.contains(&seed) {
-        Some(format!("a cluster of {}", seed - latency_seed))
-    } else {
-        let index = MeasurementRun::FAILOVERS.iter().position(|run| run.seed() == seed)?;
-        Some(format!("failover and restart (attempt {})", index + 1))
-    }
-}
-
-/// Names the run with this seed in a line of progress.
-pub(crate) fn describe_run(seed: u64) -> String {
-    match measured_quantity(seed) {
-        Some(quantity) => format!("the run that measures {quantity}"),
-        None => format!("seed {seed}"),
-    }
-}
-
-/// The progress of a measurement after its warm-up.
-pub(crate) struct MeasurementProgress {
-    seed: u64,
-    activity: OnceCell<Activity>,
-}
-
-impl MeasurementProgress {
-    /// Returns `None` unless `seed` is that of a measurement.
-    pub(crate) fn from_seed(seed: u64) -> Option<MeasurementProgress> {
-        measured_quantity(seed)?;
-        Some(MeasurementProgress {
-            seed,
-            activity: OnceCell::new(),
-        })
-    }
-
-    /// Reports the time of the run, whose workload and faults end at `quiet_from`.
-    pub(crate) fn update(&self, now: ScenarioTime, quiet_from: ScenarioTime) {
-        if now == ScenarioTime::ZERO {
-            return;
-        }
-
-        let activity = self.activity.get_or_init(|| Activity::begin(describe_run(self.seed)));
-        activity.set_position(now.min(quiet_from).since_start(), quiet_from.since_start());
-        if now >= quiet_from {
-            activity.set_step("waiting for every node to serve the final requests");
-        }
-    }
-}
 
 impl From<&CompletedRun> for Measurement {
     fn from(run: &CompletedRun) -> Measurement {

@@ -4,11 +4,11 @@ mod generator;
 mod measurement;
 
 pub use generator::{create_generator, declared_system, generate, generate_for_all};
-pub(crate) use measurement::{MeasurementProgress, describe_run};
 
 use crate::clients::ClientLoadConfig;
 use crate::fault::schedule::{Fault, FaultSchedule};
 use crate::history::Operation;
+use crate::progress::describe_run;
 use crate::scenario::RunSpec;
 use crate::sim::SimulationSpec;
 use crate::trace::time::DurationExt;

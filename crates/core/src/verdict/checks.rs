@@ -2,7 +2,8 @@
 
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
-use super::inconclusive::fault_status::{FaultResult, skipped_faults, untested_kinds};
+use super::inconclusive::fault_classification::skipped_faults;
+use super::inconclusive::fault_status::{FaultResult, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, RunCounters, RunOutcome};
 use super::property_table::PropertyTable;

@@ -3,7 +3,7 @@
 //! Unlike other faults, these have an effect after they have ended: such a node may stay out of the cluster until an
 //! administrator has replaced it. That is no failure of liveness, but it never excuses a failure of safety.
 
-use super::process_failures::{start_times, targets};
+use super::node_events::{start_times, targets};
 use crate::fault::kinds::FaultKind;
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::time::ScenarioTime;

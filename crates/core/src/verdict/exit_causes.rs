@@ -1,6 +1,6 @@
 //! Decides whether a fault explains the exit of a process. A fault does so only for as long as its effect can last.
 
-use super::process_failures::{STARTUP_WINDOW, follows_disk_error, start_times, targets};
+use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times, targets};
 use crate::clients::MemberAbsence;
 use crate::executor::process_table::NodeExit;
 use crate::fault::kinds::FaultKind;

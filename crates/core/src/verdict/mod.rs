@@ -5,6 +5,7 @@
 //! * `warm_up_trial`: finds violations that point to a wrong description of the system.
 //! * `process_failures`: checks of panics and of nodes that cannot start.
 //! * `exit_causes`: the faults that explain an exit.
+//! * `node_events`: the starts and disk errors of a node, and the faults that target it.
 //! * `findings`: the wording of the violations that this crate detects.
 //! * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
 //! * `connected_majorities`: the majorities that stayed connected despite faults.
@@ -19,6 +20,7 @@ mod data_loss;
 pub(crate) mod exit_causes;
 mod findings;
 pub mod inconclusive;
+mod node_events;
 pub(crate) mod outcome;
 pub(crate) mod process_failures;
 mod promised_properties;

@@ -2,14 +2,13 @@
 
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
+use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times};
 use crate::check::{Certificate, CheckName, Finding, Violation};
 use crate::error::{ErrorClass, RunError};
 use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
-use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::metrics::fault_spans::fault_spans;
-use crate::sim::{SimOutput, SimulationSpec};
+use crate::sim::SimOutput;
 use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
@@ -20,27 +19,6 @@ use std::time::Duration;
 /// Stopping is the only safe reaction to a failed sync, because the kernel may have discarded the data (Rebello et al.,
 /// "Can Applications Recover from fsync Failures?", USENIX ATC 2020). PostgreSQL does the same.
 const FAIL_STOP_WINDOW: Duration = Duration::from_millis(100);
-/// The time after its start within which a process that ends has failed to start.
-pub(super) const STARTUP_WINDOW: Duration = Duration::from_secs(1);
-
-/// Returns the times at which the processes of `node` started, latest first.
-pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = ScenarioTime> {
-    let events = output.trace.events.iter().rev();
-    events
-        .filter(move |event| event.host == node && event.kind == EventKind::Start)
-        .map(|event| event.time)
-}
-
-/// Returns whether the disk of `node` returned an injected error between `from` and the end of its process at `end`.
-pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from: ScenarioTime, end: ScenarioTime) -> bool {
-    // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
-    let restart = start_times(output, node).take_while(|start| *start > end).last();
-    let until = restart.unwrap_or(ScenarioTime::NEVER);
-    output
-        .disk_failures
-        .iter()
-        .any(|(time, host)| *host == node && (from..until).contains(time))
-}
 
 /// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
 /// stop a process on an injected disk error are not violations.
@@ -86,23 +64,6 @@ pub(super) fn node_violation(check: CheckName, node: HostId, time: ScenarioTime,
         ..Certificate::default()
     };
     Violation { check, certificate }
-}
-
-/// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
-pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
-    let EventKind::FaultStart { fault, resolved } = event.kind else {
-        return HostSet::EMPTY;
-    };
-    let kind = &spec.schedule.faults[fault as usize].kind;
-    if !is_selected(kind) {
-        return HostSet::EMPTY;
-    }
-
-    let resolver = TargetResolver {
-        topology: &spec.topology,
-        role_holders: resolved.into(),
-    };
-    kind.effect(&resolver).nodes()
 }
 
 /// Returns a violation for the first exit that nothing explains.

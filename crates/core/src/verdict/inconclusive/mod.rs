@@ -3,10 +3,13 @@
 //!
 //! * `reason`: the kinds of reason.
 //! * `too_few_acks`: too few operations were acknowledged.
-//! * `fault_status`: what became of each fault, using `inapplicable_faults`, `no_effect_faults` and `unexercised_faults`.
+//! * `fault_status`: what can become of a fault.
+//! * `fault_classification`: gives each fault its status, using `inapplicable_faults`, `no_effect_faults` and
+//!   `unexercised_faults`.
 //! * `fault_policy`: the statuses that prevent a pass.
 //! * `required_leader`: faults that assume another leader.
 
+pub(super) mod fault_classification;
 mod fault_policy;
 pub(super) mod fault_status;
 mod inapplicable_faults;

@@ -227,9 +227,9 @@ fn describe_unobserved(fault: &Fault, overlapping: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::inconclusive::fault_classification::tests::HandwrittenRun;
     use crate::verdict::inconclusive::fault_policy::unmet_requirements;
     use crate::verdict::inconclusive::fault_status::FaultResult;
-    use crate::verdict::inconclusive::fault_status::tests::HandwrittenRun;
 
     const CLIENT_A: u32 = 0;
     const CLIENT_B: u32 = 1;

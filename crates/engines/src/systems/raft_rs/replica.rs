@@ -17,7 +17,7 @@ use schism_core::kv::{Command, Value};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::{EventKind, HostId, LogPosition, MessageKind};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
-use schism_kv::storage::bootstrap::Incarnation;
+use schism_kv::storage::state_types::Incarnation;
 use schism_kv::storage::write_queue::WriteQueue;
 use std::io;
 use std::ops::Range;

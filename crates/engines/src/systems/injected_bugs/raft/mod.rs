@@ -37,9 +37,8 @@ use schism_kv::raft::node::{RaftClusterConfig, RaftNode, SharedNodeState, start_
 use schism_kv::raft::state_machine::KvStateMachine;
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Raft, TypeConfig};
-use schism_kv::storage::bootstrap::Incarnation;
 use schism_kv::storage::durability_probe::durability_probe;
-use schism_kv::storage::state_types::EngineTypes;
+use schism_kv::storage::state_types::{EngineTypes, Incarnation};
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::storage::{disk_layout, node_supervisor};
 use std::collections::BTreeMap;

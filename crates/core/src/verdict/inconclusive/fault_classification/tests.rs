@@ -2,12 +2,15 @@
 
 use super::*;
 use crate::fault::schedule::IneffectiveFault;
-use crate::history::{Operation, OperationStatus};
+use crate::history::{History, Operation, OperationStatus};
 use crate::kv::{Key, Op, Response};
 use crate::plan::RunPlan;
-use crate::scenario::Scenario;
+use crate::scenario::{RunSpec, Scenario};
+use crate::sim::SimulationSpec;
+use crate::systems::SystemCapabilities;
 use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Role};
+use crate::verdict::inconclusive::fault_status::untested_kinds;
 use Cause::*;
 use FaultStatus::{Exercised, Supported};
 use std::time::Duration;

@@ -1,0 +1,29 @@
+//! Facts about the leaders of a run, which several reports state in the same way.
+
+use schism_core::check::CheckName;
+use schism_core::run::CompletedRun;
+use schism_core::trace::EventKind;
+
+/// The shortest duration that does not round to `0.0 s`.
+pub(super) const MIN_DURATION_S: f64 = 0.05;
+
+/// Returns `true` if a node has reported a role. Otherwise, the run has no leaders to count.
+pub(super) fn has_roles(run: &CompletedRun) -> bool {
+    let mut events = run.trace.events.iter();
+    events.any(|event| matches!(event.kind, EventKind::Role { .. }))
+}
+
+/// Returns whether two leaders both acknowledged writes.
+pub(super) fn has_two_writers(run: &CompletedRun) -> bool {
+    // One write on each leader is a split-brain, but has no duration.
+    run.outcome.two_writers_s > 0.0 || run.outcome.violates(CheckName::SplitBrain)
+}
+
+/// Describes something that occurred for `duration_s` seconds.
+pub(super) fn describe_occurrence(duration_s: f64) -> String {
+    if duration_s < MIN_DURATION_S {
+        "briefly".into()
+    } else {
+        format!("for {duration_s:.1} s")
+    }
+}
