@@ -1,8 +1,7 @@
 //! Creates the generator of a scenario for a system.
 
-use super::describe_run;
 use crate::host::lock;
-use crate::progress::Activity;
+use crate::progress::{Activity, describe_run};
 use crate::run::{RunError, RunOptions, System};
 use crate::runner::{Capture, InProcessRunner, Runner};
 use crate::scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};

@@ -8,7 +8,6 @@ pub use generator::{create_generator, declared_system, generate, generate_for_al
 use crate::clients::ClientLoadConfig;
 use crate::fault::schedule::{Fault, FaultSchedule};
 use crate::history::Operation;
-use crate::progress::describe_run;
 use crate::scenario::RunSpec;
 use crate::sim::SimulationSpec;
 use crate::trace::time::DurationExt;

@@ -2,9 +2,9 @@
 
 use schism_classroom::lessons::find_lesson;
 use schism_classroom::lessons::lesson_text::{LessonText, grade_answers};
-use schism_classroom::lessons::model_trait::ValidationError;
 use schism_classroom::lessons::predictions::{CheckedClaim, Measurement, check_predictions};
 use schism_classroom::lessons::question::choice_letter;
+use schism_classroom::lessons::validation_error::ValidationError;
 
 fn lesson() -> LessonText {
     find_lesson("pool-exhaustion").unwrap().lesson
