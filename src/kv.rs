@@ -6,7 +6,7 @@
 //! dissertation, section 6.3). The store keeps a fixed number of sessions, and expires the one with the lowest ID to make
 //! room. A command with a lower ID than any in the full table may be a retry from an expired session, and is refused.
 
-use schism_core::kv::{Command, Key, Op, Response, Value};
+use schism_trace::kv::{Command, Key, Op, Response, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -125,7 +125,7 @@ impl KvStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::kv::RequestId;
+    use schism_trace::kv::RequestId;
 
     fn command(session: u64, sequence: u64, op: Op) -> Command {
         Command {

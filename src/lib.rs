@@ -12,14 +12,14 @@
 //!
 //! Many items are public only so that `crates/engines` can replace one part of a store with an injected bug.
 //!
-//! A node reaches the network, the clock and the disk only through its [`Host`](schism_core::host::Host).
+//! A node reaches the network, the clock and the disk only through its [`Host`](schism_sim::host::Host).
 //! [`schism_core`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.
 //! A run is a pure function of a scenario, a system and a seed:
 //!
 //! ```
 //! use schism_core::run::{RunOptions, Verdict, run};
 //!
-//! let scenario = schism_core::scenario::load("split-brain")?;
+//! let scenario = schism_scenario::load("split-brain")?;
 //! let verdict = |system| run(&scenario, system, 7, &RunOptions::default()).map(|run| run.outcome.verdict);
 //! assert_eq!(verdict(schism_kv::RAFT)?, Verdict::Pass);
 //! assert_eq!(verdict(schism_kv::DUAL_PRIMARY)?, Verdict::Violation);

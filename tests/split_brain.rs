@@ -22,12 +22,13 @@
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{RngSeed, TestRunner};
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::metrics::situations;
-use schism_core::run::{RunOptions, RunOutcome, SimulatorKind, execute, run};
-use schism_core::scenario::Recording;
+use schism_core::run::{RunOptions, RunOutcome, execute, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property::{Failure, ScenarioBuilder, Schedule, cases, check_property, config, is_safe_and_recovers};
+use schism_scenario::Recording;
+use schism_sim::sim::SimulatorKind;
 
 /// No run has a split-brain, a lost write, a history that is not linearizable or a broken Raft invariant, and each
 /// recovers from its faults.

@@ -3,17 +3,16 @@
 //!
 //! Cargo runs these tests only if the generated cases pass, so a bug that breaks all of them is explained only once.
 
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::{Crash, Membership, Messages, SlowDisk};
-use schism_core::fault::schedule::{MessageChaos, Target};
+use schism_check_core::CheckName;
 use schism_core::run::RunOutcome;
-use schism_core::scenario;
-use schism_core::trace::{HostId, MessageKind};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property::{
     FIRST_LEADER, Failure, ScenarioBuilder, Schedule, check_schedules, every_schedule, is_safe_and_recovers,
     power_loss_schedules,
 };
+use schism_sim::fault::kinds::{Crash, Membership, Messages, SlowDisk};
+use schism_sim::fault::schedule::{MessageChaos, Target};
+use schism_trace::{HostId, MessageKind};
 use std::ops::Range;
 
 /// The period for which [`remove_and_add`] removes a node. It lasts for several election timeouts.
@@ -101,7 +100,7 @@ fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure
     let mut cases = every_schedule("nodes=3,phases=1,length=9,links=directed");
     // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
     cases.push(Schedule {
-        scenario: scenario::load("partial-partition").unwrap(),
+        scenario: schism_scenario::load("partial-partition").unwrap(),
         seed: 0,
     });
 

@@ -2,12 +2,12 @@
 
 use super::node::Node;
 use crate::kv::ApplyResult;
-use schism_core::host::lock;
-use schism_core::kv::{Command, Op, Response};
-use schism_core::network::rpc_transport::RpcError;
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
-use schism_core::systems::wire_codec::decode;
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::lock;
+use schism_sim::network::rpc_transport::RpcError;
+use schism_trace::kv::{Command, Op, Response};
+use schism_trace::postcard_encoding::decode;
+use schism_trace::{HostId, MessageKind};
 use std::rc::Rc;
 
 impl Node {

@@ -8,9 +8,9 @@
 use super::messages::Heartbeat;
 use super::node::Node;
 use super::shard_layout::Claim;
-use schism_core::host::lock;
-use schism_core::trace::time::LocalTime;
-use schism_core::trace::{HostId, KeyScope, Role};
+use schism_sim::host::lock;
+use schism_trace::time::LocalTime;
+use schism_trace::{HostId, KeyScope, Role};
 use std::rc::Rc;
 
 impl Node {

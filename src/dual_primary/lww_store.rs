@@ -2,11 +2,10 @@
 //!
 //! Merging is commutative and idempotent, so updates may be reordered or duplicated.
 
-use crate::kv::ApplyResult;
-use crate::kv::ClientSession;
-use schism_core::kv::{Command, Key, RequestId, Value};
-use schism_core::trace::HostId;
-use schism_core::trace::time::WallTime;
+use crate::kv::{ApplyResult, ClientSession};
+use schism_trace::HostId;
+use schism_trace::kv::{Command, Key, RequestId, Value};
+use schism_trace::time::WallTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -154,8 +153,8 @@ impl Replica {
 mod tests {
     use super::*;
     use rand::seq::SliceRandom;
-    use schism_core::kv::{Op, Response};
-    use schism_core::rng;
+    use schism_trace::kv::{Op, Response};
+    use schism_trace::rng;
 
     const N1: HostId = HostId(1);
     const N2: HostId = HostId(2);

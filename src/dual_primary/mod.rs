@@ -31,13 +31,14 @@ mod replication;
 mod shard_layout;
 
 use node::{Node, PersistentState};
-use schism_core::host::{Host, lock};
-use schism_core::kv::{Key, Value};
 use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::{HostId, KeyScope};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, lock};
+use schism_trace::kv::{Key, Value};
+use schism_trace::{HostId, KeyScope};
 use shard_layout::ShardLayout;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,8 @@
 //! Failure detection and replication progress for each peer.
 
 use super::lww_store::Update;
-use schism_core::trace::HostId;
-use schism_core::trace::time::LocalTime;
+use schism_trace::HostId;
+use schism_trace::time::LocalTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -253,7 +253,7 @@ mod tests {
     fn update(n: u64) -> Update {
         let session = crate::kv::ClientSession {
             last: n,
-            outcome: schism_core::kv::Response::Done,
+            outcome: schism_trace::kv::Response::Done,
         };
         Update {
             write: None,

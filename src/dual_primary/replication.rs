@@ -3,9 +3,9 @@
 
 use super::messages::{Heartbeat, UpdateBatch};
 use super::node::Node;
-use schism_core::host::lock;
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::lock;
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::{HostId, MessageKind};
 use std::rc::Rc;
 
 /// The maximum number of updates per message.

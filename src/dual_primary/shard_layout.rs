@@ -1,9 +1,9 @@
 //! The shards of the key space, the order in which nodes take over each shard, and the claims that record which node
 //! holds a shard.
 
-use schism_core::kv::Key;
 use schism_core::systems::Deployment;
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;

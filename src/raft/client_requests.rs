@@ -14,12 +14,12 @@ use openraft::ReadPolicy;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::rt::WatchReceiver;
-use schism_core::host::{Host, lock};
-use schism_core::kv::{Command, Key, Op, Response};
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::HostId;
 use schism_openraft_core::leadership::responsive_leader;
+use schism_sim::host::{Host, lock};
+use schism_trace::HostId;
+use schism_trace::kv::{Command, Key, Op, Response};
+use schism_trace::postcard_encoding::{decode, encode};
 use std::sync::{Arc, Mutex};
 
 /// The method that a node uses to serve reads.

@@ -12,7 +12,7 @@ use super::type_config::{Entry, LogId, TypeConfig, Vote};
 use crate::storage::write_queue::WriteQueue;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend, RaftLogReader};
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;

@@ -7,10 +7,10 @@ use openraft::EmptyNode;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
-use schism_core::host::current_host;
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostId, MessageKind};
 use schism_openraft_core::network::{NetworkAdapter, Request, RequestOf, Response};
+use schism_sim::host::current_host;
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::{HostId, MessageKind};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -33,16 +33,16 @@ use client_requests::ReadMode;
 use node::{RaftClusterConfig, SharedNodeState};
 use node_id::NodeId;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
-use schism_core::host::{Host, lock};
-use schism_core::kv::{Key, Value};
-use schism_core::systems::client_protocol;
 use schism_core::systems::row_database::DEFAULT_SLACK_BYTES;
 use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
 };
-use schism_core::trace::HostId;
 use schism_openraft_core::settings::{max_round_trip, openraft_config};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, lock};
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
 use state_machine::StateMachineOptions;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -133,8 +133,8 @@ impl Cluster for RaftCluster {
 impl SystemUnderTest for RaftCluster {
     /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
     /// of a clock by as much as 60 %.
-    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        let mut assumptions = schism_core::systems::FaultAssumptions::default();
+    fn assumptions(&self) -> schism_scenario::FaultAssumptions {
+        let mut assumptions = schism_scenario::FaultAssumptions::default();
         assumptions.max_drift_ppm = 600_000;
         assumptions
     }

@@ -5,7 +5,7 @@
 //! It would also find itself in old configurations while it replays the log, and could elect itself under one of them.
 
 use crate::storage::state_types::Incarnation;
-use schism_core::trace::HostId;
+use schism_trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

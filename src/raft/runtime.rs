@@ -1,6 +1,6 @@
 //! openraft's time, tasks and randomness, provided by the host.
 //!
-//! Tasks are spawned with `spawn_local` under their host (see [`schism_core::executor::host_task`]). Random numbers come from the
+//! Tasks are spawned with `spawn_local` under their host (see [`schism_sim::executor::host_task`]). Random numbers come from the
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 
@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::{Rng, TryRng};
-use schism_core::host::{Host, current_host};
-use schism_core::trace::time::LocalTime;
+use schism_sim::host::{Host, current_host};
+use schism_trace::time::LocalTime;
 use std::convert::Infallible;
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};

@@ -3,7 +3,7 @@
 use super::type_config::{self, Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Vote, host_id};
 use crate::storage::state_types::{self, EngineTypes, LogPayload};
 use openraft::EntryPayload;
-use schism_core::trace::{HostId, LogPosition};
+use schism_trace::{HostId, LogPosition};
 
 /// A node's persistent state other than the state machine.
 pub type RaftPersistentState = state_types::DurableLog<TypeConfig>;

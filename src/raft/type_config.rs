@@ -6,9 +6,9 @@ use openraft::errors::RPCError;
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{EmptyNode, EntryPayload};
-use schism_core::kv::Command;
-use schism_core::trace::{HostId, LogPosition};
 use schism_openraft_core::observer::ObservedStateMachine;
+use schism_trace::kv::Command;
+use schism_trace::{HostId, LogPosition};
 
 pub use super::node_id::NodeId;
 

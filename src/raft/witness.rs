@@ -6,8 +6,8 @@
 use super::type_config::{NodeId, Raft, StateMachine, TypeConfig};
 use openraft::RaftMetrics;
 use openraft::rt::WatchReceiver;
-use schism_core::host::Host;
-use schism_core::trace::HostSet;
+use schism_sim::host::Host;
+use schism_trace::HostSet;
 use std::time::Duration;
 
 /// Transfers the leadership to a node that is not among `witnesses`, whenever this node has it. Ends when `raft` stops.

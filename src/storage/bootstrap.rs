@@ -5,9 +5,9 @@
 
 use super::disk_layout;
 use super::state_types::{DurableLog, EngineTypes, Incarnation, StateChange};
-use schism_core::host::Host;
-use schism_core::systems::BootstrapPolicy;
 use schism_core::systems::row_database::Database;
+use schism_scenario::BootstrapPolicy;
+use schism_sim::host::Host;
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;

@@ -15,11 +15,11 @@
 
 use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
 use crate::kv::KvStore;
-use schism_core::disk::block_device::BlockDevice;
-use schism_core::kv::Key;
 use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_core::systems::typed_rows::decode_row;
-use schism_core::systems::wire_codec::encode;
+use schism_sim::disk::block_device::BlockDevice;
+use schism_trace::kv::Key;
+use schism_trace::postcard_encoding::encode;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -14,11 +14,11 @@
 use super::disk_layout;
 use super::state_fields::{describe_applied_state, describe_store};
 use super::state_types::{AppliedState, DurableLog, EngineTypes, StateChange};
-use schism_core::host::{Host, lock};
 use schism_core::systems::row_database::Database;
-use schism_core::systems::wire_codec::encode;
-use schism_core::trace::time::TrueTime;
-use schism_core::trace::{EventKind, HostId};
+use schism_sim::host::{Host, lock};
+use schism_trace::postcard_encoding::encode;
+use schism_trace::time::TrueTime;
+use schism_trace::{EventKind, HostId};
 use std::sync::Mutex;
 use std::time::Duration;
 

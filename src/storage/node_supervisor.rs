@@ -1,12 +1,12 @@
 //! A supervisor for a node that keeps its data on disk. It starts the node from the on-disk state and restarts it after
 //! a storage failure.
 
-use schism_core::executor::host_task::RESTART_DELAY;
-use schism_core::fault::effect::ElectionFault;
-use schism_core::host::Host;
-use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::row_database::DatabaseOpenError;
-use schism_core::trace::EventKind;
+use schism_sim::executor::host_task::RESTART_DELAY;
+use schism_sim::fault::effect::ElectionFault;
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::EventKind;
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::error::Error;

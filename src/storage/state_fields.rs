@@ -2,10 +2,9 @@
 
 use super::state_types::{AppliedState, EngineTypes};
 use crate::kv::KvStore;
-use schism_core::host::Host;
-use schism_core::rng;
-use schism_core::systems::wire_codec::decode;
-use schism_core::trace::{EncodedState, StateFields};
+use schism_sim::host::Host;
+use schism_trace::postcard_encoding::decode;
+use schism_trace::{EncodedState, StateFields, rng};
 
 /// Describes an encoded [`AppliedState`], such as the data of a snapshot, and returns its hash.
 pub fn describe_applied_state<E: EngineTypes>(host: &Host, bytes: Vec<u8>) -> u64 {

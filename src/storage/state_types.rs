@@ -3,10 +3,9 @@
 //! The representation is the same in memory and on disk, and for every consensus engine. Engine-specific types are
 //! defined by [`EngineTypes`].
 
-use crate::kv::ClientSession;
-use crate::kv::{ApplyResult, KvStore};
-use schism_core::kv::{Command, Key, Value};
-use schism_core::trace::{HostId, LogPosition};
+use crate::kv::{ApplyResult, ClientSession, KvStore};
+use schism_trace::kv::{Command, Key, Value};
+use schism_trace::{HostId, LogPosition};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
 //! Tests that each assumption in the README is needed: its scenario fails, and passes once the assumption holds.
 
 use crate::run_expecting;
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::FaultKind;
-use schism_core::run::{System, Verdict};
-use schism_core::scenario::{Scenario, load};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::System;
 use schism_kv::{RAFT, RAFT_LOCAL_READS};
+use schism_scenario::{Scenario, load};
+use schism_sim::fault::kinds::FaultKind;
 
 /// Asserts that the scenario `name` violates `check`, and that no node panics. Returns the scenario.
 #[track_caller]

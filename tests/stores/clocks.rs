@@ -2,11 +2,11 @@
 
 use crate::disk_storage::simulate_single_node;
 use crate::{run_expecting, scenario_with};
-use schism_core::host::Host;
-use schism_core::run::Verdict;
-use schism_core::trace::time::{ScenarioTime, TrueTime};
-use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_check_core::Verdict;
 use schism_kv::RAFT;
+use schism_sim::host::Host;
+use schism_trace::time::{ScenarioTime, TrueTime};
+use schism_trace::{EventKind, HostId, MessageKind, Role};
 use std::sync::mpsc;
 use std::time::Duration;
 

@@ -1,20 +1,21 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
-use schism_core::disk::block_device::{BlockDevice, MemoryDevice};
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::executor::process_table::StorageFailure;
-use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
-use schism_core::fault::schedule::Fault;
-use schism_core::host::Host;
-use schism_core::run::{RunOptions, RunPlan, RunTarget, Verdict, execute_target, run};
-use schism_core::scenario::{Scenario, load};
-use schism_core::sim::{SimOutput, simulate};
+use schism_check_core::Verdict;
+use schism_core::run::{RunOptions, RunPlan, RunTarget, execute_target, run};
 use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
 use schism_kv::raft::type_config::TypeConfig;
 use schism_kv::storage::disk_layout;
+use schism_scenario::{Scenario, load};
+use schism_sim::disk::block_device::{BlockDevice, MemoryDevice};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::StorageFailure;
+use schism_sim::fault::kinds::{FaultKind, FullDisk, PowerLoss};
+use schism_sim::fault::schedule::Fault;
+use schism_sim::host::Host;
+use schism_sim::sim::{SimOutput, simulate};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

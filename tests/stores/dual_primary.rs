@@ -1,11 +1,11 @@
 //! Tests that `dual-primary` is linearizable without faults, and suffers a split-brain during long partitions.
 
-use schism_core::check::CheckName;
-use schism_core::fault::schedule::MessageChaos;
+use schism_check_core::CheckName;
 use schism_core::run::{CompletedRun, LivenessResult, RunOptions, run};
-use schism_core::scenario::Scenario;
-use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_kv::DUAL_PRIMARY;
+use schism_scenario::Scenario;
+use schism_sim::fault::schedule::MessageChaos;
+use schism_trace::{EventKind, HostId, KeyScope, Role};
 
 const TWO_SITES: &str = "{ name = 'a', nodes = 3, clients = 3 }, { name = 'b', nodes = 2, clients = 3 }";
 const WITH_WITNESS: &str = "{ name = 'a', nodes = 2, clients = 3 }, { name = 'b', nodes = 2, clients = 3 }, \

@@ -13,8 +13,9 @@ mod readme;
 mod regressions;
 mod witness;
 
-use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::Verdict;
+use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_scenario::Scenario;
 
 /// Returns a scenario of six seconds with `faults`, which are TOML tables. n1 is the first leader, and a follower's timer
 /// expires after 900 to 1200 ms.

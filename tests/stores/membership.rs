@@ -1,12 +1,13 @@
 //! Tests of a node's life in the Raft store: removal, a new disk, a damaged journal and rejoining.
 
 use crate::{run_expecting, scenario_with};
-use schism_core::check::leader_tenures::tenures;
-use schism_core::executor::process_table::StorageFailure;
-use schism_core::run::{CompletedRun, LivenessResult, Verdict};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId};
+use schism_check_core::Verdict;
+use schism_check_core::leader_tenures::tenures;
+use schism_core::run::{CompletedRun, LivenessResult};
 use schism_kv::RAFT;
+use schism_sim::executor::process_table::StorageFailure;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId};
 
 #[track_caller]
 fn passing_run(nodes: u16, faults: &str) -> CompletedRun {

@@ -1,9 +1,10 @@
 //! Tests that a Raft witness votes, never serves, and hands the leadership over.
 
-use schism_core::run::{RunOptions, Verdict, run};
-use schism_core::scenario::Scenario;
-use schism_core::trace::{Event, EventKind, HostId, Role};
+use schism_check_core::Verdict;
+use schism_core::run::{RunOptions, run};
 use schism_kv::RAFT;
+use schism_scenario::Scenario;
+use schism_trace::{Event, EventKind, HostId, Role};
 
 const WITNESS: HostId = HostId(3);
 

@@ -8,11 +8,11 @@
 //! input, in the JSON lines format of `schism check`, and prints its verdict and its fastest time in seconds, such as
 //! `true 0.25`.
 
-use schism_check::ScenarioTime;
-use schism_check::history::ColumnarHistory;
-use schism_check::history::columnar::{CompletionType, OperationRow, RegisterCall};
-use schism_check::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
-use schism_check::linearizability::{CheckOptions, check_columns};
+use schism_trace::time::ScenarioTime;
+use schism_check_core::history::ColumnarHistory;
+use schism_check_core::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_check_core::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
+use schism_check_core::linearizability::{CheckOptions, check_columns};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;

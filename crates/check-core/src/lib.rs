@@ -30,9 +30,9 @@ pub use finding::{AnyFinding, Finding, OperationNames, Seconds};
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
 pub use rules::sort_most_specific_first;
-pub use schism_trace::time::ScenarioTime;
 pub use verdict::Verdict;
 
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventId, EventKind, HostId, HostSet, MessageId, Trace};
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -4,5 +4,3 @@ pub mod history;
 pub mod models;
 
 pub use models::check_typed_history::check;
-#[doc(inline)]
-pub use schism_check_core::*;

@@ -9,7 +9,7 @@ use crate::report::sweep_summary::verdict_lines;
 use crate::sweep_results::SweepSummary;
 use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism_core::history::text_escaping::escape_control_chars;
+use schism_check_core::history::text_escaping::escape_control_chars;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::sweep::SeedClass;
 use schism_viewer::terminal_style::pluralize;
@@ -219,7 +219,7 @@ mod tests {
     use crate::sweep_results::ExpectedVerdict;
     use crate::sweep_results::log::{AbortedSeed, ParsedLog, SeedEntry, test_header};
     use crate::test_fixtures::passing_outcome;
-    use schism_core::check::{CheckName, Violation};
+    use schism_check_core::{CheckName, Violation};
     use schism_core::run::{ErrorClass, RunOutcome};
 
     /// Returns the results of two passing seeds, two with the same violation, and one without a verdict.

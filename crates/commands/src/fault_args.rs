@@ -2,8 +2,10 @@
 
 use super::exit_status::CliError;
 use clap::Args;
-use schism_core::fault::pattern::FaultPattern;
-use schism_core::scenario::{Nemesis, RunInput, ScheduleBound};
+use schism_scenario::RunInput;
+use schism_sim::fault::enumeration::ScheduleBound;
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::pattern::FaultPattern;
 
 /// The `--random-sequences` and `--enumerate` options.
 #[derive(Args, Clone)]

@@ -54,10 +54,11 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, SystemKind};
-use schism_core::scenario::name_suggestions::similar_name;
-use schism_core::scenario::{Recording, RunInput, is_injected_bug, is_system_file};
+use schism_core::run::{RunOptions, System, SystemError, SystemKind};
 use schism_core::systems::ExecutorRequirement;
+use schism_scenario::name_suggestions::similar_name;
+use schism_scenario::{Recording, RunInput, is_injected_bug, is_system_file};
+use schism_sim::sim::SimulatorKind;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -193,7 +194,7 @@ impl ScenarioArgs {
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
 pub fn load_input(name_or_path: &str) -> Result<RunInput, CliError> {
     let systems = hand_over::system_names();
-    Ok(schism_core::scenario::load_input(name_or_path, Some(&systems))?)
+    Ok(schism_scenario::load_input(name_or_path, Some(&systems))?)
 }
 
 /// Loads the recording in `file`.

@@ -3,11 +3,12 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::terminal::Terminal;
 use super::{default_stores, hand_over, load_input};
-use crate::report::{Report, TextBuilder};
+use crate::report::Report;
 use clap::Args;
-use schism_core::fault::kinds::FaultKind;
+use schism_core::report::text::TextBuilder;
 use schism_core::run::{System, SystemKind};
-use schism_core::scenario::{self, ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
+use schism_scenario::{ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
+use schism_sim::fault::kinds::FaultKind;
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::Highlight;
 use serde::Serialize;
@@ -60,7 +61,7 @@ fn print_faults(terminal: &mut Terminal) {
 
 /// Prints the built-in scenarios, followed by `systems` grouped by kind.
 fn print_overview(mut systems: Vec<System>, terminal: &mut Terminal) {
-    let scenarios = scenario::built_in_scenarios();
+    let scenarios = schism_scenario::built_in_scenarios();
     let scenario_column = scenarios
         .iter()
         .map(|scenario| column_after(&scenario.settings.name))

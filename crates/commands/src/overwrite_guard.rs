@@ -4,8 +4,8 @@
 use super::exit_status::CliError;
 use schism_core::report::recording_file::trace_path;
 use schism_core::run::System;
-use schism_core::scenario::system_names::split_parameters;
-use schism_core::scenario::{RunInput, built_in_sources, is_system_file};
+use schism_scenario::system_names::split_parameters;
+use schism_scenario::{RunInput, built_in_sources, is_system_file};
 use schism_viewer::split_command;
 use std::path::{Component, Path, PathBuf};
 

@@ -3,8 +3,8 @@
 use super::exit_status::CliError;
 use clap::Args;
 use schism_core::run::System;
-use schism_core::scenario::is_system_file;
-use schism_core::scenario::system_names::split_parameters;
+use schism_scenario::is_system_file;
+use schism_scenario::system_names::split_parameters;
 
 /// The `--set` option.
 #[derive(Args, Clone, Default)]

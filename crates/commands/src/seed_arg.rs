@@ -2,8 +2,8 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use schism_core::rng::seed_range::{SEED_ENV_VAR, parse_seed};
-use schism_core::scenario::RunInput;
+use schism_scenario::RunInput;
+use schism_trace::rng::seed_range::{SEED_ENV_VAR, parse_seed};
 
 /// The name of the argument.
 const NAME: &str = "seed";

@@ -3,12 +3,13 @@
 use super::fault_args::FaultArgs;
 use super::recording_files::format_run_command;
 use super::seed_runner::RunComparison;
-use crate::report::{Report, TextBuilder};
+use crate::report::Report;
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
-use schism_core::host::program_output::wording;
+use schism_core::report::text::TextBuilder;
 use schism_core::run::RunOutcome;
 use schism_core::sweep::{SeedClass, SeedReport};
+use schism_sim::host::program_output::wording;
 use schism_viewer::shell_quote;
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -6,12 +6,12 @@
 
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
 use schism_core::progress;
-use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::{ErrorClass, RunError, RunOptions, System};
 use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
-use schism_core::scenario::{Generator, RunSpec, is_system_file};
 use schism_core::sweep::worker_pool::WorkerPool;
 use schism_core::sweep::worker_process::WorkerError;
+use schism_scenario::{Generator, RunSpec, is_system_file};
+use schism_trace::rng::seed_range::SeedRange;
 use std::time::Duration;
 
 /// The number of seeds that a worker runs before it is replaced.
@@ -184,8 +184,8 @@ mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
     use schism_core::run::{SystemDescriptor, SystemKind};
-    use schism_core::scenario::DeclaredSystem;
-    use schism_core::trace::digest::Digest;
+    use schism_scenario::DeclaredSystem;
+    use schism_trace::digest::Digest;
 
     #[test]
     fn sample_is_evenly_spread_and_includes_last_seed() {
@@ -241,7 +241,7 @@ mod tests {
     /// That is the value of `digest_expression`, in which `n` is the previous digest of the process, or 0.
     #[cfg(unix)]
     fn fake_runner(digest_expression: &str) -> SeedRunner {
-        let scenario = schism_core::scenario::load("split-brain").unwrap();
+        let scenario = schism_scenario::load("split-brain").unwrap();
         let (before, after) = reply_around_digest();
 
         // For each request, the script updates `n` and prints the reply with `n` as its 32-digit digest.

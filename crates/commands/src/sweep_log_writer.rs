@@ -6,7 +6,7 @@ use super::warn::warn;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, MAX_LINE_BYTES, ParsedLog};
 use schism_core::report::atomic_file::{add_path_to_error, write_atomic};
 use schism_core::report::json_lines;
-use schism_core::scenario::recorded_inputs::RecordedInputs;
+use schism_scenario::recorded_inputs::RecordedInputs;
 use serde::Deserialize;
 use std::fmt::Display;
 use std::fs::{File, Metadata, OpenOptions, TryLockError};

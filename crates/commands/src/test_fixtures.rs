@@ -1,10 +1,9 @@
 //! Outcomes for the unit tests, which run no simulation.
 
-use schism_core::check::{Certificate, CheckName, Violation};
-use schism_core::run::{
-    LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome, SimulatorKind, Verdict,
-};
-use schism_core::trace::digest;
+use schism_check_core::{Certificate, CheckName, Verdict, Violation};
+use schism_core::run::{LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome};
+use schism_sim::sim::SimulatorKind;
+use schism_trace::digest;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the outcome of a run with `seed` that has passed.

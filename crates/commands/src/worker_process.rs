@@ -6,7 +6,8 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
 use super::stop_signals::InterruptFlag;
-use schism_core::run::{RunError, RunOptions, System, Verdict};
+use schism_check_core::Verdict;
+use schism_core::run::{RunError, RunOptions, System};
 use schism_core::runner::{Capture, InProcessRunner, RunRequest, RunSummary};
 use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
@@ -91,8 +92,8 @@ pub(crate) fn command() -> Command {
     let mut command = Command::new(program);
     command
         .arg("worker")
-        .env_remove(schism_core::rng::seed_range::SEEDS_ENV_VAR)
-        .env_remove(schism_core::rng::seed_range::SEED_ENV_VAR);
+        .env_remove(schism_trace::rng::seed_range::SEEDS_ENV_VAR)
+        .env_remove(schism_trace::rng::seed_range::SEED_ENV_VAR);
     command
 }
 

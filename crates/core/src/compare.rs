@@ -7,18 +7,18 @@
 //! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
 //!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
-use crate::check::{Certificate, CheckName, Violation};
-use crate::history::{Operation, OperationStatus};
-use crate::kv::{self, Op};
 use crate::metrics::fault_spans::fault_spans;
 use crate::plan::generate_for_all;
 use crate::run::{
-    CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, System, Verdict, execute_with_hooks,
+    CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, System, execute_with_hooks,
 };
-use crate::scenario::{
+use schism_check_core::history::{Operation, OperationStatus};
+use schism_check_core::{Certificate, CheckName, Verdict, Violation};
+use schism_scenario::{
     AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation,
 };
-use crate::trace::time::ScenarioTime;
+use schism_trace::kv::{self, Op};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,9 +1,9 @@
 //! The errors that leave a run without a verdict.
 
-use crate::check::linearizability::verify::CertificateError;
-use crate::scenario::ScenarioError;
-use crate::scenario::shrink::{FailedCheck, Failure};
-use crate::sim::{AbortCause, SimulationError};
+use schism_check_core::linearizability::verify::CertificateError;
+use schism_scenario::ScenarioError;
+use schism_scenario::shrink::{FailedCheck, Failure};
+use schism_sim::sim::{AbortCause, SimulationError};
 use serde::{Deserialize, Serialize};
 
 /// An error that has prevented a run from completing. It keeps its class when it is sent to another process.

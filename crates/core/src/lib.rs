@@ -18,15 +18,7 @@ pub mod progress;
 pub mod report;
 pub mod run;
 pub mod runner;
-pub mod scenario;
 pub mod shrink;
 pub mod sweep;
 pub mod systems;
 pub mod verdict;
-
-#[doc(no_inline)]
-pub use schism_check_core::{self as check, history};
-#[doc(no_inline)]
-pub use schism_sim::{buggify, clock, disk, environment, executor, fault, host, net, network, sim, sometimes};
-#[doc(no_inline)]
-pub use schism_trace::{self as trace, kv, rng};

@@ -3,10 +3,10 @@
 //! A run only describes its [`Activity`]. Another thread keeps the real time and prints, so a run never reads the real
 //! clock, and is reported even while one of its programs computes.
 
-use crate::history::text_escaping::escape_control_chars;
-use crate::host::lock;
-use crate::scenario::MeasurementRun;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_scenario::MeasurementRun;
+use schism_sim::host::lock;
+use schism_trace::time::ScenarioTime;
 use std::cell::OnceCell;
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, Once, Weak};

@@ -1,12 +1,9 @@
 //! Runs a scenario on a system with a given seed, and compares systems under the same schedule. A run is a pure
 //! function of its inputs.
 
-pub use crate::check::Verdict;
-pub use crate::compare::{OperationDifference, SystemComparison, compare, compare_while};
 pub use crate::error::{ErrorClass, RunError};
 pub use crate::execute::{RunHooks, execute, execute_target, execute_target_with_hooks, execute_with_hooks};
 pub use crate::plan::{RunPlan, generate};
-pub use crate::sim::SimulatorKind;
 pub use crate::systems::registry::{System, SystemDescriptor, SystemError, SystemKind};
 pub use crate::systems::target_and_checker::{ModelCheckResult, ModelChecker, RunOptions, RunTarget};
 pub use crate::verdict::inconclusive::{InconclusiveReason, UnmetRequirement};
@@ -16,7 +13,7 @@ pub use crate::verdict::outcome::{
 pub use crate::verdict::property_table::{PropertyStatus, PropertyTable};
 pub use crate::verdict::second_leaders::{ConcurrentLeaders, WriteResponse};
 
-use crate::scenario::Scenario;
+use schism_scenario::Scenario;
 
 /// Runs `scenario` on `system` with `seed`, and checks the result. This is [`generate`] followed by [`execute`].
 ///

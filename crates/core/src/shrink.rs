@@ -1,10 +1,13 @@
 //! The shrinker, which reproduces a violation with fewer faults, operations and hosts.
 
-pub use schism_scenario::shrink::*;
-
-use crate::run::{RunError, Verdict};
+use crate::run::RunError;
 use crate::runner::{Capture, RecordingPolicy, RunSummary, Runner};
-use crate::scenario::{Recording, RunSpec};
+use schism_check_core::Verdict;
+use schism_scenario::shrink::{
+    FailedCheck, Failure, NotReproducedError, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
+    join_check_names, shrink,
+};
+use schism_scenario::{Recording, RunSpec};
 
 /// The simulated time that costs about as much as starting unmodified programs does, in milliseconds.
 const START_COST_MS: u64 = 4000;
@@ -156,7 +159,7 @@ fn completed_trial(run: RunSummary) -> TrialResult {
 mod tests {
     use super::*;
     use crate::run::ErrorClass;
-    use crate::scenario::load;
+    use schism_scenario::load;
 
     /// A runner whose runs panic if they have a fault, and otherwise reach a limit of the simulator.
     struct PanicsOnFault;

@@ -16,7 +16,5 @@ pub mod mount;
 mod sim_directory;
 pub mod sync_and_power_loss;
 
-pub use schism_disk::{crash_model, faults, time};
-
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
 //! Describes client operations and their attempts, for failure reports.
 
-use schism_check::format_seconds;
+use schism_check_core::format_seconds;
+use schism_check_core::history::{History, Operation};
 use schism_core::clients::attempt_log::AttemptRecord;
-use schism_core::history::{History, Operation};
 use schism_core::run::{CompletedRun, RunTarget};
 use schism_core::systems::OperationText;
 use schism_core::systems::client_protocol::ClientReply;

@@ -1,7 +1,7 @@
 //! The nodes and timing of a run, as a service's nodes and clients can look them up.
 
-use schism_core::host::Host;
-use schism_core::scenario::{HostSettings, RunSettings};
+use schism_scenario::{HostSettings, RunSettings};
+use schism_sim::host::Host;
 use schism_trace::HostId;
 use serde::Deserialize;
 use std::cell::{Cell, OnceCell, RefCell};

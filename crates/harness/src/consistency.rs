@@ -1,11 +1,11 @@
 //! The consistency that a service promises, and the rules for eventually consistent models.
 
-use schism_check::linearizability::sequential_model::Model;
 use schism_check::models::{Counter, CounterOp, KeyValue, PerKey, Register, Set, SetOp, SetResponse};
-use schism_core::kv::{Op, Response, Value};
+use schism_check_core::linearizability::sequential_model::Model;
 use schism_core::run::ModelChecker;
 use schism_core::systems::PromisedConsistency;
 use schism_trace::HostId;
+use schism_trace::kv::{Op, Response, Value};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -279,7 +279,7 @@ impl<M: ConvergentModel> ConvergentModel for PerKey<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::kv::Key;
+    use schism_trace::kv::Key;
 
     struct Call<O, R> {
         op: O,

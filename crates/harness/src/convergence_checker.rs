@@ -4,11 +4,11 @@
 use crate::consistency::{ExplainRead, Update};
 use crate::linearizability_checker::{CallLog, CallRecord};
 use crate::service_traits::WorkloadModel;
-use schism_check::linearizability::verify::CertificateError;
-use schism_check::{Certificate, CheckName, SearchBudget, Violation};
-use schism_core::history::{History, Operation, OperationStatus};
-use schism_core::host::lock;
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_check_core::linearizability::verify::CertificateError;
+use schism_check_core::{Certificate, CheckName, SearchBudget, Violation};
 use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_sim::host::lock;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -6,7 +6,7 @@
 use crate::isolated_runner::TestRun;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::TestSettings;
-use schism_core::scenario::CoveragePoint;
+use schism_scenario::CoveragePoint;
 use schism_viewer::terminal_style::{pluralize, wrap_text};
 use std::collections::BTreeMap;
 use std::io::Write;

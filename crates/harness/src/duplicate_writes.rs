@@ -1,7 +1,7 @@
 //! Finds retried writes that explain a violation if they took effect twice.
 
-use schism_check::{SearchBudget, linearizability};
-use schism_core::history::{History, Operation, OperationStatus};
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_check_core::{SearchBudget, linearizability};
 use schism_core::run::{RunError, RunTarget};
 
 /// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other

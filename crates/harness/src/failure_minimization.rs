@@ -8,11 +8,10 @@ use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::file_name_with_hash;
 use schism_core::run::RunError;
 use schism_core::runner::{Capture, RunSummary, Runner};
-use schism_core::scenario::recorded_inputs::hash_executable;
-use schism_core::scenario::{Recording, RunInput, RunSpec};
-use schism_core::shrink::{
-    Failure, RunSize, ShrinkLimits, ShrinkResult, Shrinker, recheck_minimized, shrink, to_trial,
-};
+use schism_core::shrink::{Shrinker, to_trial};
+use schism_scenario::recorded_inputs::hash_executable;
+use schism_scenario::shrink::{Failure, RunSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
+use schism_scenario::{Recording, RunInput, RunSpec};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -7,8 +7,8 @@
 use crate::repro_command::repro_command;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use crate::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
-use schism_core::rng::seed_range::SEED_ENV_VAR;
-use schism_core::shrink::{ShrinkResult, join_check_names};
+use schism_scenario::shrink::{ShrinkResult, join_check_names};
+use schism_trace::rng::seed_range::SEED_ENV_VAR;
 use schism_viewer::terminal_style::wrap_text;
 use std::path::Path;
 

@@ -11,21 +11,20 @@ use crate::service_adapter::TestInstance;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::{HTML_VAR, Isolation, TestSettings};
 use crate::{node_logs, repro_command};
-use schism_check::{CheckName, SearchBudget};
-use schism_core::clock::interpose;
-use schism_core::disk::data_dir;
-use schism_core::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
-use schism_core::executor::{output_attribution, panic_capture};
-use schism_core::host::lock;
+use schism_check_core::{CheckName, SearchBudget};
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::html::render_html_report;
-use schism_core::rng::seed_range::SEED_ENV_VAR;
 use schism_core::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
 use schism_core::runner::{Capture, RunRequest, RunSummary, watchdog};
-use schism_core::scenario::{RunSettings, RunSpec};
-use schism_core::sim::StepCounter;
 use schism_core::sweep::worker_process::WorkerProcess;
+use schism_scenario::{RunSettings, RunSpec};
+use schism_sim::disk::data_dir;
+use schism_sim::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
+use schism_sim::executor::{output_attribution, panic_capture};
+use schism_sim::host::lock;
+use schism_sim::sim::StepCounter;
 use schism_trace::EventKind;
+use schism_trace::rng::seed_range::SEED_ENV_VAR;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -169,10 +168,10 @@ impl IsolatedRunner {
         if request.visibility == Visibility::Output {
             output_attribution::enable_output_tags();
         }
-        interpose::reject_lookups(is_node_name);
+        schism_interpose::reject_lookups(is_node_name);
 
         let mut result = self.run_on_thread(request);
-        if let Some(name) = interpose::rejected_lookup() {
+        if let Some(name) = schism_interpose::rejected_lookup() {
             let message = format!(
                 "the service asked the operating system to resolve `{name}`, which exists only in the simulation; \
                  import sockets and `lookup_host` from `schism::net` instead of `tokio::net` or `std::net`"
@@ -206,7 +205,7 @@ impl IsolatedRunner {
             } else {
                 None
             };
-            let _interpose_guard = interpose::start_interposition(spec.seed);
+            let _interpose_guard = schism_interpose::start_interposition(spec.seed);
             data_dir::init_run(data_dirs);
             progress.install();
 
@@ -259,7 +258,7 @@ impl IsolatedRunner {
             uses_disk: has_event(|kind| matches!(kind, EventKind::Sync { .. } | EventKind::PowerOff { lost: 1.. })),
             summary: RunSummary::new(run, capture),
             details,
-            threads: interpose::spawned_thread_count(),
+            threads: schism_interpose::spawned_thread_count(),
         })
     }
 
@@ -362,7 +361,7 @@ impl IsolatedRunner {
                 }
             }
         };
-        interpose::disable_aslr_for_children();
+        schism_interpose::disable_aslr_for_children();
         let mut worker = WorkerProcess::spawn_with_streams(&mut command, on_stderr).map_err(internal_error)?;
 
         // Once the reply exists, the child is no longer needed. The reply is itself a `Result`.

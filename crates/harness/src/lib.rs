@@ -28,7 +28,7 @@ mod failure_minimization;
 mod failure_report;
 mod isolated_runner;
 mod linearizability_checker;
-pub mod models;
+mod models;
 mod node_logs;
 #[cfg(feature = "process")]
 mod placeholder_definitions;
@@ -50,12 +50,10 @@ mod test_settings;
 
 pub use cluster_layout::{ClusterLayout, InitialLeader, NodeGroup, NodeSelection};
 pub use consistency::{Consistency, ConvergentModel, Update};
-pub use models::KeyValue;
 #[cfg(feature = "process")]
 pub use placeholder_definitions::{ListDefinition, PlaceholderDefinitions};
 #[cfg(feature = "process")]
 pub use program::{ExpandedProgram, Program, ProgramError, StopSignal};
-pub use schism_core::systems::SystemUnderTest;
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use search_runner::SearchRunner;
 pub use service_adapter::{TestInstance, TestTarget, run_target_for_service};

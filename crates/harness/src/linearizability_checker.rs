@@ -1,11 +1,12 @@
 //! Linearizability checking for models other than the key-value store.
 
 use crate::service_traits::WorkloadModel;
-use schism_check::linearizability::verify::{CertificateError, verify_model_violation};
-use schism_check::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation, check};
-use schism_core::history::{History, OperationStatus};
-use schism_core::host::lock;
+use schism_check::check;
+use schism_check_core::history::{History, OperationStatus};
+use schism_check_core::linearizability::verify::{CertificateError, verify_model_violation};
+use schism_check_core::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation};
 use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_sim::host::lock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

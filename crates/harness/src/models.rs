@@ -5,13 +5,12 @@
 //! serializable, so a test can send them directly. The models and their checkers are defined in
 //! [`schism_check::models`].
 
-pub use schism_check::models::{
-    Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, LockState, Log, LogOp, LogResponse, PerKey, Queue,
-    QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
-};
-
 use crate::service_traits::WorkloadModel;
-use schism_core::kv::{Key, Op, Response};
+use schism_check::models::{
+    Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
+    QueueResponse, Register, Set, SetOp,
+};
+use schism_trace::kv::{Key, Op, Response};
 
 impl WorkloadModel for KeyValue {
     fn map_operation(&self, op: &Op) -> Op {

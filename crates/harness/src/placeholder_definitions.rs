@@ -1,9 +1,9 @@
 //! The values that the commands and files of a node can refer to.
 
 use crate::cluster_layout::{ClusterLayout, InitialLeader, NodeSelection};
-use schism_core::network::ip_address::host_address;
-use schism_core::scenario::HostSettings;
 use schism_process::{PlaceholderError, Placeholders};
+use schism_scenario::HostSettings;
+use schism_sim::network::ip_address::host_address;
 use schism_trace::time::DurationExt;
 use schism_trace::{HostId, HostSet};
 use serde::Deserialize;

@@ -2,10 +2,10 @@
 
 use crate::cluster_layout::{ClusterLayout, NodeSelection, ServiceContext};
 use crate::placeholder_definitions::PlaceholderDefinitions;
-use schism_core::fault::active_faults::ProcessState;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::sim::AbortCause;
 use schism_process::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, last_lines};
+use schism_sim::fault::active_faults::ProcessState;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::sim::AbortCause;
 use schism_trace::HostId;
 use serde::Deserialize;
 use std::cell::{Cell, RefCell};
@@ -33,7 +33,7 @@ const NOT_STARTED_MESSAGES: [&str; 7] = [
 /// An unmodified program that runs as a node, in simulated time and on the simulated network and disk.
 ///
 /// ```no_run
-/// # use {schism_core::host::Host, schism_harness::Program};
+/// # use {schism_sim::host::Host, schism_harness::Program};
 /// async fn run_node(host: Host) {
 ///     Program::new("target/debug/server")
 ///         .args(["--listen", "{address}:80", "--data-dir", "{data}", "--peers", "{peers}"])

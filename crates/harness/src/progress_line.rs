@@ -3,7 +3,7 @@
 //! libtest captures `eprint!` but not direct writes to stderr. The cursor is restored after each update, so libtest's
 //! next output overwrites the line.
 
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::io::{IsTerminal, Write};
 use std::sync::Mutex;
 

@@ -5,18 +5,19 @@ use crate::scripted_cluster::{Cluster, TestReturn};
 use crate::scripted_test_state::ScriptState;
 use crate::service_adapter::{ServiceCluster, TestInstance, adapt_service};
 use crate::service_traits::Service;
+use schism_check_core::history::{History, Operation};
 use schism_core::clients::ClientReport;
-use schism_core::executor::process_table::{NodePanic, PanicOrigin};
-use schism_core::history::{History, Operation};
-use schism_core::host::event_recorder::EventRecorder;
-use schism_core::host::{Host, SimStateAccess};
 use schism_core::run::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget};
-use schism_core::scenario::{
+use schism_core::systems;
+use schism_core::verdict::checks::check_run;
+use schism_scenario::{
     Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
 };
-use schism_core::sim::{SimWorkload, simulate};
-use schism_core::systems::{self, ProcessFuture};
-use schism_core::verdict::checks::check_run;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
+use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::sim::{SimWorkload, simulate};
 use schism_trace::time::ScenarioTime;
 use std::cell::Cell;
 use std::future::Future;

@@ -2,16 +2,17 @@
 
 use crate::service_adapter::ServiceCluster;
 use crate::service_traits::{ClientError, Service};
-use schism_check::linearizability::sequential_model::Model;
+use schism_check_core::history::{Acknowledger, History, Operation, OperationStatus};
+use schism_check_core::linearizability::sequential_model::Model;
 use schism_core::clients::attempt_log::AttemptLog;
-use schism_core::executor::panic_capture;
-use schism_core::executor::process_table::{NodePanic, PanicOrigin};
-use schism_core::history::{Acknowledger, History, Operation, OperationStatus};
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::kv::{Command, RequestId};
 use schism_core::run::RunPlan;
 use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::{AttemptResult, Cluster, OperationAttempt, ProcessFuture};
+use schism_core::systems::{AttemptResult, Cluster, OperationAttempt};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::panic_capture;
+use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::kv::{Command, RequestId};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet};
 use std::cell::{Cell, OnceCell, RefCell};

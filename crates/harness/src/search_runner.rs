@@ -7,7 +7,7 @@ use crate::test_driver::TestDriver;
 use crate::test_settings::REPLAY_VAR;
 use schism_core::run::RunError;
 use schism_core::runner::{Capture, RunSummary, Runner};
-use schism_core::scenario::RunSpec;
+use schism_scenario::RunSpec;
 use std::path::Path;
 
 /// Executes the runs of a search, each in a process of its own. See [`TestSettings::run_search`](crate::TestSettings::run_search).

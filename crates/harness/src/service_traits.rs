@@ -1,13 +1,13 @@
 //! The traits that describe a user's service to the harness: its nodes, its client, and its model.
 
 use crate::consistency::Consistency;
-use schism_check::linearizability::sequential_model::Model;
-use schism_core::host::Host;
-use schism_core::kv::{self, RequestId, Response};
+use schism_check_core::linearizability::sequential_model::Model;
 use schism_core::systems::{
     ExecutorRequirement, Observability, OperationText, PromisedAvailability, SystemCapabilities, SystemProperties,
     SystemUnderTest,
 };
+use schism_sim::host::Host;
+use schism_trace::kv::{self, RequestId, Response};
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;

@@ -1,7 +1,7 @@
 //! The coverage of a service's own `sometimes!` assertions and `buggify!` fault points.
 
-use schism_core::host::instrumentation::{Site, SiteKind};
 use schism_core::run::RunOutcome;
+use schism_sim::host::instrumentation::{Site, SiteKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,17 +7,19 @@ use crate::progress_line::ProgressLine;
 use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
 use crate::test_settings::{Isolation, JOBS_VAR, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
+use schism_check_core::Verdict;
 use schism_core::plan::create_generator;
-use schism_core::rng::seed_range::{SEED_ENV_VAR, SeedRange};
-use schism_core::run::{ErrorClass, RunError, UnmetRequirement, Verdict};
+use schism_core::run::{ErrorClass, RunError, UnmetRequirement};
 use schism_core::runner::vanished_failure::investigate;
 use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism};
-use schism_core::scenario::recorded_inputs::hash_executable;
-use schism_core::scenario::{self, Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance};
-use schism_core::shrink::{FailedCheck, TRIAL_CAPTURE};
+use schism_core::shrink::TRIAL_CAPTURE;
 use schism_core::sweep::{
     REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedTally, SweepControl, TallyRule, describe_uncovered, sweep,
 };
+use schism_scenario::recorded_inputs::hash_executable;
+use schism_scenario::shrink::FailedCheck;
+use schism_scenario::{Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance};
+use schism_trace::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -443,7 +445,7 @@ impl TestDriver {
             )));
         }
 
-        let recording = scenario::load_recording(file)?;
+        let recording = schism_scenario::load_recording(file)?;
         let replayed = self.run_without_failure(&recording.spec, origin(file.to_owned()))?;
 
         let mut doubts = replayed.outcome.inconclusive_reasons();
@@ -561,7 +563,7 @@ impl TestDriver {
         let name = self.settings().qualified_name();
         let mut own_files = Vec::new();
         for path in files {
-            let input = scenario::load_input(&path.display().to_string(), None)?;
+            let input = schism_scenario::load_input(&path.display().to_string(), None)?;
             if input.recording().is_some_and(|recording| recording.system == name) {
                 own_files.push(path);
             }

@@ -1,21 +1,19 @@
 //! The functions that `#[schism::test]` calls to run a test.
 
-use crate::failure_report;
 use crate::isolated_runner::IsolatedRunner;
 use crate::progress_line::ProgressLine;
 use crate::scripted_cluster::{Cluster, TestReturn};
-use crate::scripted_run;
 use crate::search_runner::SearchRunner;
 use crate::service_adapter::{TestInstance, TestTarget};
 use crate::service_traits::Service;
 use crate::test_driver::{TestDriver, output_dir};
 use crate::test_failure::TestFailure;
 use crate::test_settings::{Isolation, REPLAY_VAR, ReplayReport, TestSettings};
-use schism_core::rng::seed_range::SEED_ENV_VAR;
+use crate::{failure_report, scripted_run};
 use schism_core::run::{RunError, RunTarget};
-use schism_core::scenario::{self, RunInput, RunSettings};
 use schism_core::systems::registry::SystemInstance;
-use schism_scenario::override_nemesis;
+use schism_scenario::{RunInput, RunSettings, override_nemesis};
+use schism_trace::rng::seed_range::SEED_ENV_VAR;
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -126,16 +124,16 @@ impl TestSettings {
 
     /// Loads the scenario and applies the test's nemesis overrides.
     fn load_input(&self) -> Result<RunInput, TestFailure> {
-        let is_built_in = scenario::built_in_sources()
+        let is_built_in = schism_scenario::built_in_sources()
             .iter()
             .any(|(name, _)| *name == self.scenario);
         let input = if self.scenario.is_empty() {
             scripted_run::single_site_scenario(self.nodes, self.location.function)?.into()
         } else if is_built_in {
-            scenario::load_input(self.scenario, None)?
+            schism_scenario::load_input(self.scenario, None)?
         } else {
             let path = Path::new(self.location.manifest_dir).join(self.scenario);
-            scenario::load_input(&path.display().to_string(), None)?
+            schism_scenario::load_input(&path.display().to_string(), None)?
         };
 
         if self.is_scripted {

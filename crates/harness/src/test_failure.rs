@@ -3,9 +3,9 @@
 use crate::isolated_runner::RunDetails;
 use crate::test_settings::SAVE_VAR;
 use schism_core::run::RunError;
-use schism_core::scenario::ScenarioError;
-use schism_core::shrink::{FailedCheck, ShrinkResult};
 use schism_core::sweep::SeedReport;
+use schism_scenario::ScenarioError;
+use schism_scenario::shrink::{FailedCheck, ShrinkResult};
 use std::path::PathBuf;
 
 /// The reason why a test failed.

@@ -6,7 +6,7 @@
 //! Every entry is hashed, so the hash is computed without the allocations that sorting needs. Only the text of a
 //! violation is sorted.
 
-use schism_core::rng;
+use schism_trace::rng;
 use std::fmt::Debug;
 
 /// Returns a hash that is equal for values with the same `Debug` text, apart from the order in maps and sets.

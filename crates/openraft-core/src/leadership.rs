@@ -4,7 +4,7 @@ use crate::network::NetworkAdapter;
 use openraft::rt::{Instant, WatchReceiver};
 use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftTypeConfig};
-use schism_core::trace::HostId;
+use schism_trace::HostId;
 use std::time::Duration;
 
 /// Returns a follower's leader, unless it has been silent for an election timeout. With pre-vote, openraft names the old

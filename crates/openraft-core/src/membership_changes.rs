@@ -15,9 +15,9 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::LogIdOf;
 use openraft::{ChangeMembers, Precondition, Raft, RaftMetrics};
-use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::systems::{MembershipChange, ReconfigureResult};
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::postcard_encoding::{decode, encode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use crate::network::MAX_APPEND_HEARTBEATS;
 use openraft::network::RPCOption;
 use openraft::{Config, SnapshotPolicy};
 use schism_core::systems::Deployment;
-use schism_core::trace::time::DurationExt;
+use schism_trace::time::DurationExt;
 use std::time::Duration;
 
 /// Returns the configuration of every node of `deployment`. `defaults` has the values that it leaves to the system.

@@ -4,11 +4,11 @@
 //! be older than that of an operation that ended before it started (Herlihy and Wing 1990).
 
 use crate::observations::{Observations, OperationResult, ReferenceResponse, StateSource};
-use schism_core::check::{Certificate, CheckName, Finding, Seconds, Violation};
-use schism_core::history::{History, Operation};
+use schism_check_core::history::{History, Operation};
+use schism_check_core::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_core::run::ModelCheckResult;
-use schism_core::trace::HostId;
 use schism_openraft_core::debug_hash::{hash_text, sort_maps_and_sets};
+use schism_trace::HostId;
 use std::fmt::{self, Debug};
 
 /// The number of characters that a report shows of a value, on each side of the first difference. Reports
@@ -255,9 +255,9 @@ fn excerpt(text: &str, position: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::history::OperationStatus;
-    use schism_core::kv::{Key, Op};
-    use schism_core::trace::time::ScenarioTime;
+    use schism_check_core::history::OperationStatus;
+    use schism_trace::kv::{Key, Op};
+    use schism_trace::time::ScenarioTime;
     use std::ops::Range;
 
     /// The states of the reference. Each entry responds with the state that it leaves.

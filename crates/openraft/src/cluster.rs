@@ -6,28 +6,27 @@ use crate::node_process::{self, OperationReply, OperationRequest};
 use crate::observations::OperationResult;
 use crate::run_state::RunState;
 use crate::{checker, reference};
-use schism_core::check::CheckName;
-use schism_core::check::linearizability::SearchBudget;
-use schism_core::check::linearizability::verify::CertificateError;
-use schism_core::clock::interpose;
-use schism_core::executor::process_table::NodePanic;
-use schism_core::history::History;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::kv::{Key, Op, Response, Value};
-use schism_core::network::rpc_transport::RpcError;
+use schism_check_core::CheckName;
+use schism_check_core::history::History;
+use schism_check_core::linearizability::SearchBudget;
+use schism_check_core::linearizability::verify::CertificateError;
 use schism_core::run::{ModelCheckResult, ModelChecker};
-use schism_core::scenario::RunSettings;
 use schism_core::systems::client_protocol::{ClientReply, send_reconfigure};
 use schism_core::systems::registry::SystemInstance;
-use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::systems::{
-    AttemptFuture, Cluster, ExecutorRequirement, FaultAssumptions, Observability, OperationAttempt, OperationText,
-    ProcessFuture, PromisedAvailability, PromisedConsistency, ReconfigureFuture, ReconfigureRequest,
-    SystemCapabilities, SystemProperties, SystemUnderTest,
+    AttemptFuture, Cluster, ExecutorRequirement, Observability, OperationAttempt, OperationText, PromisedAvailability,
+    PromisedConsistency, ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{HostId, MessageKind};
 use schism_openraft_core::settings::max_round_trip;
+use schism_scenario::{FaultAssumptions, RunSettings};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::NodePanic;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::rpc_transport::RpcError;
+use schism_trace::kv::{Key, Op, Response, Value};
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostId, MessageKind};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -176,7 +175,7 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
     }
 
     fn external_failure(&self) -> Option<String> {
-        (interpose::spawned_thread_count() > 0).then(|| THREAD_ERROR.to_owned())
+        (schism_interpose::spawned_thread_count() > 0).then(|| THREAD_ERROR.to_owned())
     }
 
     fn find_untested(&self) -> Vec<String> {

@@ -5,8 +5,8 @@
 
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use schism_core::rng;
-use schism_core::scenario::{RunSpec, ShrinkStep, SimplifiedCommand};
+use schism_scenario::{RunSpec, ShrinkStep, SimplifiedCommand};
+use schism_trace::rng;
 
 /// The number of runs in which the commands of a failure are simplified.
 const MAX_SHRINK_RUNS: usize = 120;

@@ -1,6 +1,6 @@
 //! The storage of a node that outlives its processes.
 
-use schism_core::host::Host;
+use schism_sim::host::Host;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

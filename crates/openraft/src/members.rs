@@ -4,8 +4,8 @@
 //! order votes by host, as openraft orders them by ID, so the hosts get the IDs in ascending order.
 
 use openraft::RaftTypeConfig;
-use schism_core::host::Host;
-use schism_core::trace::HostId;
+use schism_sim::host::Host;
+use schism_trace::HostId;
 use std::collections::BTreeMap;
 
 /// With ten, the IDs of `n2` are usually 20, 21 and so on.

@@ -3,8 +3,8 @@
 //! The *version* of a state is the number of entries that it includes. openraft's log starts at index 0, so the entry at
 //! index `i` turns version `i` into version `i + 1`.
 
-use schism_core::trace::HostId;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 

@@ -3,17 +3,17 @@
 use crate::application::Application;
 use crate::{cluster, commands};
 use proptest::test_runner::Config;
-use schism_core::disk::CrashModel;
-use schism_core::fault::kinds::FaultKindId;
 use schism_core::metrics::situations::Situation;
 use schism_core::plan::declared_system;
 use schism_core::runner::Runner;
-use schism_core::scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
+use schism_disk::crash_model::CrashModel;
 use schism_harness::{SearchRunner, TestLocation, TestSettings};
 use schism_property::{
     Coverage, Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
     is_safe_and_recovers, power_loss_schedules,
 };
+use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
+use schism_sim::fault::kinds::FaultKindId;
 use schism_viewer::terminal_style::wrap_text;
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -5,10 +5,10 @@ use crate::scenario_builder::{FIRST_LEADER, ScenarioBuilder, Schedule};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use schism_core::fault::kinds::{Clock, FaultKindId, Messages};
-use schism_core::fault::pattern::FaultPattern;
-use schism_core::fault::schedule::MessageChaos;
-use schism_core::scenario::Nemesis;
+use schism_sim::fault::kinds::{Clock, FaultKindId, Messages};
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::pattern::FaultPattern;
+use schism_sim::fault::schedule::MessageChaos;
 use std::num::NonZeroUsize;
 use strum::VariantArray;
 

@@ -2,13 +2,14 @@
 
 use crate::scenario_builder::Schedule;
 use crate::tested_system::TestedSystem;
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::report::atomic_file::write_atomic;
 use schism_core::report::recording_file::recording_file_name;
 use schism_core::run::{ErrorClass, RunError, RunOutcome};
 use schism_core::runner::{Capture, RecordingPolicy, RunSummary, determinism};
-use schism_core::scenario::{Recording, RunSpec};
-use schism_core::shrink::{self, ShrinkLimits, Shrinker};
+use schism_core::shrink::Shrinker;
+use schism_scenario::shrink::{self, ShrinkLimits};
+use schism_scenario::{Recording, RunSpec};
 use std::fmt;
 use std::path::PathBuf;
 

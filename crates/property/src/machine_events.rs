@@ -2,13 +2,13 @@
 
 use crate::scenario_builder::{FIRST_LEADER, RESTART_MS, STALL_MS, ScenarioBuilder};
 use proptest::prelude::*;
-use schism_core::fault::kinds::{
+use schism_sim::fault::kinds::{
     CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer, Membership,
     Partition, PowerLoss, SlowDisk, Wipe,
 };
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::fault::topology::TargetRole;
-use schism_core::fault::trigger::{Trigger, TriggerEvent};
+use schism_sim::fault::schedule::{Fault, Target};
+use schism_sim::fault::topology::TargetRole;
+use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use std::ops::Range;
 
 /// The time that an administrator allows for a membership change.

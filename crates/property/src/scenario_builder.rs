@@ -1,14 +1,15 @@
 //! The parts of scenarios that generated cases and fixed schedules share.
 
-use schism_core::fault::kinds::{Clock, FaultKindId, Messages, OneWay};
-use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
-use schism_core::scenario::{self, Nemesis, RunSettings, Scenario, SwarmConfig, WorkloadConfig};
-use schism_core::trace::{HostId, MessageKind};
+use schism_scenario::{RunSettings, Scenario, SwarmConfig, WorkloadConfig};
+use schism_sim::fault::kinds::{Clock, FaultKindId, Messages, OneWay};
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_trace::{HostId, MessageKind};
 use std::ops::Range;
 use std::sync::LazyLock;
 
 /// The timeouts, the mix of operations, and the kinds of fault.
-pub(crate) static BASE: LazyLock<Scenario> = LazyLock::new(|| scenario::load("small-cluster").unwrap());
+pub(crate) static BASE: LazyLock<Scenario> = LazyLock::new(|| schism_scenario::load("small-cluster").unwrap());
 
 /// The node that initializes the cluster and leads first.
 pub const FIRST_LEADER: HostId = HostId(1);

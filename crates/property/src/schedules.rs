@@ -3,9 +3,10 @@
 use crate::failure::Failure;
 use crate::scenario_builder::{BASE, RESTART_MS, ScenarioBuilder, Schedule};
 use crate::tested_system::{TestedSystem, run_in_parallel};
-use schism_core::fault::kinds::PowerLoss;
 use schism_core::run::RunOutcome;
-use schism_core::scenario::{Scenario, ScheduleBound};
+use schism_scenario::Scenario;
+use schism_sim::fault::enumeration::ScheduleBound;
+use schism_sim::fault::kinds::PowerLoss;
 
 /// The number of consecutive writes and syncs that are interrupted. They span a few appends and a snapshot.
 const INTERRUPTED_OPERATIONS: u64 = 16;

@@ -8,7 +8,7 @@ use crate::scenario_builder::Schedule;
 use crate::tested_system::{TestedSystem, run_in_parallel};
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::run::{RunError, RunOutcome};
 use schism_core::runner::RunSummary;
 use std::cell::RefCell;

@@ -5,7 +5,7 @@ use rayon::prelude::*;
 use schism_core::plan::declared_system;
 use schism_core::run::{RunError, RunOptions, System};
 use schism_core::runner::{Capture, InProcessRunner, RunSummary, Runner};
-use schism_core::scenario::{DeclaredSystem, Generator, RunSettings, RunSpec};
+use schism_scenario::{DeclaredSystem, Generator, RunSettings, RunSpec};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 

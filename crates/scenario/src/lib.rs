@@ -13,6 +13,7 @@
 //! * A [`RunSpec`] is one run. It does not say how it was generated, only which [`Requirements`] it must meet.
 //! * A [`Recording`] is a run that has been executed, with its result. [`shrink`](mod@shrink) minimizes one that fails.
 
+mod built_in;
 pub mod client_script;
 mod coverage_points;
 mod display_names;
@@ -33,6 +34,7 @@ mod spec;
 pub mod system_names;
 mod workload;
 
+pub use built_in::{built_in_scenarios, built_in_sources, find_built_in, load, load_input, load_recording, stores};
 pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use expectations::{AvailabilityBound, ExpectedSafety, KnownFailure, SweepTolerance, SystemExpectation};
@@ -45,8 +47,6 @@ pub use host_settings::{HostSettings, Hostnames, InvalidTimestamp, StartDate, Ti
 pub use recording::{RecordedVerdict, Recording};
 pub use requirements::{AckScope, FailoverRule, FaultRule, RecordedLeaders, Requirements};
 pub use scenario::Scenario;
-pub use schism_sim::fault::enumeration::ScheduleBound;
-pub use schism_sim::fault::nemesis::Nemesis;
 pub use settings::{
     BootstrapPolicy, LatencyConfig, RunSettings, ShrinkStep, SimplifiedCommand, SiteConfig, SitePairLatency,
     TimingConfig,

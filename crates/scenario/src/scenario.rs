@@ -1,6 +1,8 @@
 //! The description from which runs are generated.
 
-use crate::{CoveragePoint, Nemesis, RunSettings, ScheduleBound, SwarmConfig, WorkloadConfig};
+use crate::{CoveragePoint, RunSettings, SwarmConfig, WorkloadConfig};
+use schism_sim::fault::enumeration::ScheduleBound;
+use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::sim::SimulatorKind;
 use serde::{Deserialize, Serialize};

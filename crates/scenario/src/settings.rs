@@ -78,7 +78,7 @@ pub struct RunSettings {
     pub disk_bytes: Option<u64>,
     /// The rules for what survives a power loss in a data directory. `None` means ext4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub crash_model: Option<schism_sim::disk::CrashModel>,
+    pub crash_model: Option<schism_disk::crash_model::CrashModel>,
     /// Whether the nodes of an external program must report their Raft state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requires_raft_state: bool,

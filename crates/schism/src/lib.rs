@@ -86,15 +86,18 @@ pub use schism_harness::{CallRequest, CallResult, ClientError, Cluster, FaultHan
 #[cfg(feature = "process")]
 pub use schism_harness::{Program, ProgramError, StopSignal};
 pub use schism_macros::test;
+/// An error in a system file, with its location and a remedy.
+#[cfg(feature = "system-file")]
+pub use schism_scenario::ScenarioError as SystemFileError;
 pub use schism_sim::{buggify, sometimes};
 #[cfg(feature = "system-file")]
-pub use schism_system_file::{SystemFile, SystemFileError};
+pub use schism_system_file::SystemFile;
 
 /// The faults for [`Cluster::inject`], and the limits of what a service tolerates.
 ///
 /// `docs/reference/faults.md` in the repository describes each kind.
 pub mod fault {
-    pub use schism_core::systems::{FaultAssumptions, KnownFailure};
+    pub use schism_scenario::{FaultAssumptions, KnownFailure};
     pub use schism_sim::fault::kinds::{
         Bridge, Clock, Command, CorruptFile, CorruptReads, Crash, CrashProcess, DiskErrors, ElectionTimeout, FaultKind,
         FaultKindId, Flapping, FullDisk, Hold, Isolate, Latency, LeadershipTransfer, LostSync, MajoritiesRing,
@@ -120,9 +123,8 @@ pub mod kv {
 
 /// The requests and results of [`SystemUnderTest::reconfigure`].
 pub mod membership {
-    pub use schism_core::systems::{
-        Members, MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult,
-    };
+    pub use schism_core::systems::{MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
+    pub use schism_sim::fault::effect::Members;
     pub use schism_trace::HostSet;
 }
 
@@ -130,11 +132,11 @@ pub mod membership {
 ///
 /// For your own, implement [`Model`](model::Model) and [`WorkloadModel`](model::WorkloadModel).
 pub mod model {
-    pub use schism_core::check::{Model, OperationTimes};
-    pub use schism_harness::models::{
+    pub use schism_check::models::{
         Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
         QueueResponse, Register, Set, SetOp, SetResponse,
     };
+    pub use schism_check_core::{Model, OperationTimes};
     pub use schism_harness::{Consistency, ConvergentModel, Update, WorkloadModel};
 }
 
@@ -162,6 +164,6 @@ pub mod time {
 /// The items to which the test attribute expands.
 #[doc(hidden)]
 pub mod __private {
-    pub use schism_core::check::SearchBudget;
+    pub use schism_check_core::SearchBudget;
     pub use schism_harness::{Isolation, TestLocation, TestSettings};
 }

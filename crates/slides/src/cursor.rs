@@ -5,7 +5,7 @@ use crate::fact::Fact;
 use crate::run_state::RunState;
 use crate::shown_run::ShownRun;
 use crate::slide::Conditions;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 
 /// The state of the runs of a slide at one time.
 #[derive(Clone)]

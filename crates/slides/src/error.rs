@@ -1,8 +1,8 @@
 //! The reasons why slides cannot be presented.
 
 use schism_core::run::RunError;
-use schism_core::scenario::ScenarioError;
-use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_scenario::ScenarioError;
+use schism_scenario::name_suggestions::allowed_names_help;
 
 /// An error in one slide: it is malformed, or its runs contradict it.
 #[derive(Debug, thiserror::Error)]

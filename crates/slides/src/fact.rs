@@ -2,12 +2,12 @@
 
 use crate::error::{SlideError, find_name};
 use crate::run_state::{NodeState, RunState};
-use schism_core::fault::active_faults::affected_links;
-use schism_core::history::Operation;
-use schism_core::kv::{Key, Response};
+use schism_check_core::history::Operation;
 use schism_core::run::CompletedRun;
-use schism_core::scenario::name_suggestions::allowed_names_help;
-use schism_core::trace::{HostId, Role};
+use schism_scenario::name_suggestions::allowed_names_help;
+use schism_sim::fault::active_faults::affected_links;
+use schism_trace::kv::{Key, Response};
+use schism_trace::{HostId, Role};
 use std::collections::BTreeSet;
 
 /// The form of each fact, for error messages.

@@ -4,7 +4,7 @@ use crate::cursor::Cursor;
 use crate::error::{SlideError, find_name};
 use crate::shown_run::ShownRun;
 use crate::slide::{Question, Slide};
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! The state of a run at one time, reconstructed from its trace.
 
-use schism_core::fault::topology::RoleHolders;
-use schism_core::kv::{Key, RequestId};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId, KeyScope, Role, Trace};
+use schism_sim::fault::topology::RoleHolders;
+use schism_trace::kv::{Key, RequestId};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, KeyScope, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of one node, as in figure 2 of the Raft paper.

@@ -1,10 +1,10 @@
 //! Removes the end of a run, so that a page cannot show it.
 
 use crate::presentation::Presentation;
-use schism_core::history::OperationStatus;
-use schism_core::history::columnar::MAX_TIME;
+use schism_check_core::history::OperationStatus;
+use schism_check_core::history::columnar::MAX_TIME;
 use schism_core::run::CompletedRun;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 
 /// Removes the events, responses and faults after `until`. The outcome remains that of the whole run.
 pub fn truncate_run(run: &mut CompletedRun, until: ScenarioTime) {

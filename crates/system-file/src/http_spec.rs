@@ -3,8 +3,8 @@
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::InvalidUri;
 use hyper::{Method, Request, Response, Uri};
-use schism_core::kv::Op;
 use schism_process::{PlaceholderError, Placeholders};
+use schism_trace::kv::Op;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;

@@ -25,6 +25,4 @@ mod service;
 mod simulated_hosts;
 pub mod spec;
 
-/// An error in a system file, with its location and a remedy.
-pub use schism_core::scenario::ScenarioError as SystemFileError;
 pub use service::{SystemFile, register_systems};

@@ -3,25 +3,24 @@
 mod data_dir;
 mod hosts;
 
-use crate::SystemFileError;
 use crate::http_spec::{BodyCondition, HttpSpec, RequestError, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
 use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
-use schism_core::check::CheckName;
-use schism_core::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
-use schism_core::kv::{Key, Op};
-use schism_core::scenario::name_suggestions::allowed_names_help;
-use schism_core::scenario::stores::SYSTEM_FILES;
-use schism_core::scenario::system_names::split_parameters;
-use schism_core::scenario::{
-    FaultAssumptions, HostSettings, Hostnames, KnownFailure, SystemExpectation, TomlDocument, find_built_in,
-    size_limits,
-};
-use schism_core::trace::HostId;
+use schism_check_core::CheckName;
 use schism_harness::{
     ClusterLayout, InitialLeader, ListDefinition, NodeGroup, NodeSelection, PlaceholderDefinitions, Program,
 };
 use schism_process::{DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders};
+use schism_scenario::name_suggestions::allowed_names_help;
+use schism_scenario::stores::SYSTEM_FILES;
+use schism_scenario::system_names::split_parameters;
+use schism_scenario::{
+    FaultAssumptions, HostSettings, Hostnames, KnownFailure, ScenarioError, SystemExpectation, TomlDocument,
+    find_built_in, size_limits,
+};
+use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -46,7 +45,7 @@ const LIST_HELP: &str = r#"write a list, such as command = ["./server", "--port"
 
 type Value<'a> = Spanned<DeValue<'a>>;
 type TableKey<'a> = Spanned<std::borrow::Cow<'a, str>>;
-type Checked<T = ()> = Result<T, SystemFileError>;
+type Checked<T = ()> = Result<T, ScenarioError>;
 
 /// The top-level fields.
 #[derive(Deserialize)]
@@ -115,7 +114,7 @@ impl SystemSpec {
         for assignment in assignments {
             let Some((parameter, value)) = assignment.split_once('=') else {
                 let problem = format!("`{assignment}` has no value");
-                return Err(SystemFileError::without_location(
+                return Err(ScenarioError::without_location(
                     file,
                     problem,
                     "write NAME=VALUE".into(),
@@ -139,7 +138,7 @@ impl SystemSpec {
         } else {
             allowed_names_help(name, parameters.keys().map(String::as_str).collect())
         };
-        Err(SystemFileError::without_location(
+        Err(ScenarioError::without_location(
             file,
             format!("unknown parameter `{name}`"),
             help,
@@ -148,7 +147,7 @@ impl SystemSpec {
 
     /// Parses and validates a system file. `file` is the name used in errors.
     fn parse(file: &str, text: &str, path: Option<PathBuf>) -> Checked<SystemSpec> {
-        let text = &schism_core::scenario::normalize_line_endings(text);
+        let text = &schism_scenario::normalize_line_endings(text);
         let document = TomlDocument {
             file,
             text,
@@ -169,13 +168,13 @@ impl SystemSpec {
     }
 }
 
-fn unreadable(file: &str, error: std::io::Error) -> SystemFileError {
+fn unreadable(file: &str, error: std::io::Error) -> ScenarioError {
     let help = if file.ends_with(".toml") {
         "give the path of a system file, relative to the working directory".to_owned()
     } else {
         allowed_names_help(file, SYSTEM_FILES.iter().map(|(name, _)| *name).collect())
     };
-    SystemFileError::without_location(file, format!("cannot read the system file: {error}"), help)
+    ScenarioError::without_location(file, format!("cannot read the system file: {error}"), help)
 }
 
 fn file_stem(file: &str) -> String {
@@ -632,7 +631,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     /// Describes an `error` in the placeholders of `text`.
-    fn placeholder_error(&self, text: &Value<'_>, error: &PlaceholderError) -> SystemFileError {
+    fn placeholder_error(&self, text: &Value<'_>, error: &PlaceholderError) -> ScenarioError {
         let (problem, help) = match error {
             PlaceholderError::Unknown { name, known } => {
                 let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());

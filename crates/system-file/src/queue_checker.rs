@@ -1,13 +1,13 @@
 //! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
 
-use schism_core::check::linearizability::verify::{CertificateError, verify_model_violation};
-use schism_core::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
-use schism_core::history::{History, Operation, OperationStatus};
-use schism_core::kv::{Response, Value};
+use schism_check::models::{Queue, QueueOp, QueueResponse};
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_check_core::linearizability::verify::{CertificateError, verify_model_violation};
+use schism_check_core::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
 use schism_core::run::{ModelCheckResult, ModelChecker};
-use schism_core::trace::time::ScenarioTime;
 use schism_harness::WorkloadModel;
-use schism_harness::models::{Queue, QueueOp, QueueResponse};
+use schism_trace::kv::{Response, Value};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 
 /// Checks a history against the model of `schism check --model queue`, but reports every lost item instead of only the
@@ -167,9 +167,9 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::history::Acknowledger;
-    use schism_core::kv::{Key, Op, RequestId};
-    use schism_core::trace::HostId;
+    use schism_check_core::history::Acknowledger;
+    use schism_trace::HostId;
+    use schism_trace::kv::{Key, Op, RequestId};
     use std::time::Duration;
 
     /// A call in a sequential history.

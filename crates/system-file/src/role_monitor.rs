@@ -1,9 +1,9 @@
 //! Polls the status of third-party nodes, to record their roles and to determine whether they are ready.
 
 use crate::clients::{NodeStatus, StoreClient};
-use schism_core::fault::active_faults::ProcessState;
-use schism_core::host::sim_state::SimState;
-use schism_core::trace::{EventKind, HostId, Role};
+use schism_sim::fault::active_faults::ProcessState;
+use schism_sim::host::sim_state::SimState;
+use schism_trace::{EventKind, HostId, Role};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;

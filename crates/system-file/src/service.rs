@@ -1,28 +1,26 @@
 //! Runs a system file as a service. The programs of each node are simulated processes.
 
-use crate::SystemFileError;
 use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
 use crate::members::Members;
 use crate::operator::{Operator, SetupPhase};
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
-use schism_core::host::operator_commands::ADD_MEMBER;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::kv::{Op, RequestId, Response};
+use schism_check::models::KeyValue;
 use schism_core::run::{RunTarget, System, SystemError};
-use schism_core::scenario::stores::SYSTEM_FILES;
-use schism_core::scenario::{RunSettings, is_system_file};
-use schism_core::sim::AbortCause;
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism_core::systems::{
-    Deployment, FaultAssumptions, HostSettings, KnownFailure, OperationText, ReconfigureFuture, ReconfigureRequest,
-    SystemProperties,
+    Deployment, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
 use schism_harness::{
-    CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, PlaceholderDefinitions, Service, SystemUnderTest,
-    run_target_for_service,
+    CallRequest, CallResult, ClusterLayout, Consistency, PlaceholderDefinitions, Service, run_target_for_service,
 };
+use schism_scenario::stores::SYSTEM_FILES;
+use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, ScenarioError, is_system_file};
+use schism_sim::host::operator_commands::ADD_MEMBER;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::sim::AbortCause;
+use schism_trace::kv::{Op, RequestId, Response};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -126,7 +124,7 @@ impl SystemFile {
     ///
     /// # Errors
     /// Returns an error with the line and a remedy if the file is unreadable or invalid.
-    pub fn load(path: &str) -> Result<SystemFile, SystemFileError> {
+    pub fn load(path: &str) -> Result<SystemFile, ScenarioError> {
         Ok(SystemFile {
             spec: SystemSpec::load(path)?,
             run: OnceCell::new(),
@@ -137,7 +135,7 @@ impl SystemFile {
     ///
     /// # Errors
     /// Returns an error if the file does not declare this parameter.
-    pub fn with_parameter(mut self, name: &str, value: &str) -> Result<SystemFile, SystemFileError> {
+    pub fn with_parameter(mut self, name: &str, value: &str) -> Result<SystemFile, ScenarioError> {
         self.spec.set_parameter(&self.spec.name.clone(), name, value)?;
         Ok(self)
     }

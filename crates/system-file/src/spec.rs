@@ -1,13 +1,13 @@
 //! The contents of a system file.
 
 use crate::http_spec::{HttpSpec, RequestParts, ResponseCondition};
-use schism_core::host::operator_commands::ADD_MEMBER;
-use schism_core::scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
 use schism_core::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-use schism_core::trace::HostId;
 use schism_harness::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
+use schism_scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
+use schism_sim::host::operator_commands::ADD_MEMBER;
+use schism_trace::HostId;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

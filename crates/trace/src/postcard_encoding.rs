@@ -1,8 +1,9 @@
-//! Postcard encoding into preallocated buffers.
+//! The wire format of all built-in systems: postcard, encoded into preallocated buffers.
 
 use crate::rng;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::cell::Cell;
 
 thread_local! {
@@ -52,6 +53,11 @@ pub fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
 /// Panics if postcard cannot encode `value`. See [`append`].
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     append(value, Vec::with_capacity(128))
+}
+
+/// Decodes a message. Returns `None` if `payload` is not a valid `T`.
+pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Option<T> {
+    postcard::from_bytes(payload).ok()
 }
 
 /// Returns a 64-bit hash of the encoding of `value`.

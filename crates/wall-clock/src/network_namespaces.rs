@@ -5,9 +5,9 @@
 
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::sethostname;
-use schism_core::fault::topology::Topology;
-use schism_core::network::ip_address::host_address;
-use schism_core::trace::HostId;
+use schism_sim::fault::topology::Topology;
+use schism_sim::network::ip_address::host_address;
+use schism_trace::HostId;
 use std::fs::File;
 use std::io::{self, Write};
 use std::process::{Command, Stdio};

@@ -4,10 +4,10 @@
 //! exclusivity. The other checks must hold under any delay, so their violations always stand.
 
 use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN};
-use schism_core::check::{CheckName, Violation, format_seconds};
+use schism_check_core::{CheckName, Violation, format_seconds};
 use schism_core::compare::unmet_expectations;
 use schism_core::run::{CompletedRun, InconclusiveReason, UnmetRequirement};
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Forwards IP packets between TUN devices, using the simulator's links and faults.
 //!
-//! Each packet is treated as a datagram on a [`link`](schism_core::network::link_model). The router never retransmits, and
+//! Each packet is treated as a datagram on a [`link`](schism_sim::network::link_model). The router never retransmits, and
 //! leaves that to the kernels at both ends. To select packets for per-message faults, the router numbers them
 //! separately for each message kind, link and direction.
 
@@ -11,12 +11,12 @@ use rustix::time::{
     ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime, timerfd_create,
     timerfd_settime,
 };
-use schism_core::host::sim_state::SimState;
-use schism_core::network::ip_address::host_at_address;
-use schism_core::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
-use schism_core::network::sim_network::{MessageMeta, OutgoingMessage, SentMessage};
-use schism_core::trace::time::TrueTime;
-use schism_core::trace::{DropReason, HostId, MessageKind};
+use schism_sim::host::sim_state::SimState;
+use schism_sim::network::ip_address::host_at_address;
+use schism_sim::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
+use schism_sim::network::sim_network::{MessageMeta, OutgoingMessage, SentMessage};
+use schism_trace::time::TrueTime;
+use schism_trace::{DropReason, HostId, MessageKind};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
@@ -386,7 +386,7 @@ fn parse_header(bytes: &[u8]) -> Option<PacketHeader> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::network::ip_address::host_address;
+    use schism_sim::network::ip_address::host_address;
 
     fn packet(from: Ipv4Addr, to: Ipv4Addr, protocol: u8) -> Vec<u8> {
         let mut bytes = vec![0; 28];

@@ -2,12 +2,12 @@
 
 use crate::network_namespaces::NetworkNamespaces;
 use crate::node_processes::{data_dir, read_lossy, spawn};
-use schism_core::scenario::stores::PYTHON_MODULES;
-use schism_core::trace::HostId;
 use schism_harness::{ClusterLayout, Program};
+use schism_scenario::stores::PYTHON_MODULES;
 use schism_system_file::clients::adapter::{AdapterPipes, python_path};
 use schism_system_file::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use schism_system_file::spec::AdapterConfig;
+use schism_trace::HostId;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;

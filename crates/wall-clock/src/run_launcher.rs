@@ -7,21 +7,21 @@ use super::running_store::RunningStore;
 use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
-use schism_core::check::CheckName;
-use schism_core::disk::linux_namespaces::sandboxed_command;
-use schism_core::environment::{Diagnosis, Feature};
-use schism_core::fault::message_chaos::MessageFault;
-use schism_core::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
+use schism_check_core::CheckName;
 use schism_core::progress;
 use schism_core::run::{
     CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement,
 };
-use schism_core::scenario::{RunSettings, RunSpec};
-use schism_core::sim::SimOutput;
-use schism_core::trace::Trace;
 use schism_core::verdict::checks::check_run;
 use schism_harness::run_target_for_service;
+use schism_scenario::{RunSettings, RunSpec};
+use schism_sim::disk::linux_namespaces::sandboxed_command;
+use schism_sim::environment::{Diagnosis, Feature};
+use schism_sim::fault::message_chaos::MessageFault;
+use schism_sim::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
+use schism_sim::sim::SimOutput;
 use schism_system_file::spec::SystemSpec;
+use schism_trace::Trace;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};
 

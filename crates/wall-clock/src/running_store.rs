@@ -1,11 +1,12 @@
 //! A store whose nodes are already running, as its clients and the checks see it.
 
-use schism_core::host::Host;
-use schism_core::kv::{Op, RequestId, Response};
-use schism_core::systems::{OperationText, SystemProperties};
-use schism_harness::{CallRequest, CallResult, Consistency, KeyValue, Service, SystemUnderTest};
+use schism_check::models::KeyValue;
+use schism_core::systems::{OperationText, SystemProperties, SystemUnderTest};
+use schism_harness::{CallRequest, CallResult, Consistency, Service};
+use schism_sim::host::Host;
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;
+use schism_trace::kv::{Op, RequestId, Response};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

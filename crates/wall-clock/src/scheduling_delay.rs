@@ -4,8 +4,8 @@
 //! alone would miss most of it, because the scheduler favours threads that mostly sleep. The sampler's own lateness is
 //! still included, to detect a suspended or swapping machine.
 
-use schism_core::host::sim_state::SimState;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::sim_state::SimState;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,9 +1,9 @@
 //! Detects faults that cannot be applied to real processes.
 
-use schism_core::fault::definition::FaultFamily;
-use schism_core::fault::schedule::{Fault, FaultKind, FaultSubject, IneffectiveFault};
-use schism_core::sim::SimulationSpec;
-use schism_core::trace::MessageKind;
+use schism_sim::fault::definition::FaultFamily;
+use schism_sim::fault::schedule::{Fault, FaultKind, FaultSubject, IneffectiveFault};
+use schism_sim::sim::SimulationSpec;
+use schism_trace::MessageKind;
 
 /// Returns a reason for each scheduled fault that cannot be applied to real processes.
 pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<IneffectiveFault> {

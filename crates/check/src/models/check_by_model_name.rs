@@ -2,10 +2,10 @@
 
 use super::ConsistencyModel;
 use super::operation_intervals::OperationTimeline;
-use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
-use crate::linearizability::SearchBudget;
-use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
+use schism_check_core::history::columnar::CompletionType;
+use schism_check_core::linearizability::SearchBudget;
+use schism_check_core::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 

@@ -21,10 +21,10 @@ use super::check_by_model_name::{
 };
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationSpan, OperationTimeline};
-use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::SearchBudget;
-use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_check_core::history::columnar::CompletionType;
+use schism_check_core::linearizability::SearchBudget;
+use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

@@ -8,10 +8,10 @@ mod typed_models;
 
 use super::check_by_model_name::KeyEvents;
 use super::*;
-use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::{ModelVerdict, SearchBudget};
 use rand::RngExt;
+use schism_check_core::history::columnar::CompletionType;
+use schism_check_core::{ModelVerdict, SearchBudget};
 use schism_trace::rng::{self, RngStream, seed_range::SeedRange};
 use schism_trace::time::ScenarioTime;
 use std::collections::VecDeque;

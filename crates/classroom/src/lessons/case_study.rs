@@ -15,10 +15,10 @@ use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
 use schism_core::metrics::request_spans::RequestTimeline;
-use schism_core::rng;
 use schism_core::run::RunError;
-use schism_core::scenario::name_suggestions::allowed_names_help;
-use schism_core::trace::digest::Digest;
+use schism_scenario::name_suggestions::allowed_names_help;
+use schism_trace::digest::Digest;
+use schism_trace::rng;
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -164,7 +164,7 @@ pub(crate) fn case_names() -> Vec<&'static str> {
 }
 
 fn parse_embedded(name: &str, text: &str) -> CaseStudy {
-    let text = schism_core::scenario::normalize_line_endings(text);
+    let text = schism_scenario::normalize_line_endings(text);
     let case: CaseStudy = toml::from_str(&text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
     assert_eq!(case.name, name, "a case must be named after its file");
     case

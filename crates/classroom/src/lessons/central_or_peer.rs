@@ -18,11 +18,11 @@ use super::simulation_helpers::{
     LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, span_from_secs, timed_fault,
 };
 use hyper::StatusCode;
-use schism_core::fault::schedule::Fault;
-use schism_core::host::Host;
-use schism_core::rng;
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::fault::schedule::Fault;
+use schism_sim::host::Host;
+use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion
 use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
 use schism_core::run::RunError;
-use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;
 
 /// The result of checking one success criterion.

@@ -20,10 +20,10 @@ use super::simulation_helpers::{
 };
 use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
-use schism_core::host::Host;
 use schism_core::metrics::request_spans::SpanKind;
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -15,12 +15,12 @@ use super::replication_helpers::{
     partition_derived_values, percent_served, run_checked, settled_period,
 };
 use super::simulation_helpers::Period;
-use schism_core::fault::schedule::Fault;
-use schism_core::kv::Op;
 use schism_core::run::{CompletedRun, RunError, System, generate};
-use schism_core::scenario::{RunSpec, Scenario, SiteConfig};
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::{RunSpec, Scenario, SiteConfig};
+use schism_sim::fault::schedule::Fault;
+use schism_trace::kv::Op;
 use serde::{Deserialize, Serialize};
 
 const LINEARIZABLE: &str = "linearizable (1: yes)";

@@ -19,12 +19,11 @@ use super::simulation_helpers::{
 };
 use hyper::StatusCode;
 use rand::RngExt;
-use schism_core::host::{Host, SimStateAccess};
 use schism_core::metrics::request_spans::SpanKind;
-use schism_core::rng;
 use schism_core::run::RunError;
-use schism_core::trace::HostId;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostId, rng};
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 use std::net::Ipv4Addr;

@@ -1,7 +1,7 @@
 //! Evidence tables, which hold what an on-call engineer would see (latencies, error counts, sockets, resolver timings),
 //! and the statistics used to fill them.
 
-use schism_core::trace::time::DurationExt;
+use schism_trace::time::DurationExt;
 use serde::Serialize;
 use std::fmt::Display;
 use std::time::Duration;

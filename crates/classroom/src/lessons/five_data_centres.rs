@@ -15,12 +15,12 @@ use super::replication_helpers::{
     timeout_s,
 };
 use super::simulation_helpers::{Period, timed_fault};
-use schism_core::fault::kinds::Crash;
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::history::OperationStatus;
+use schism_check_core::history::OperationStatus;
 use schism_core::run::{CompletedRun, RunError, generate};
-use schism_core::scenario::{RunSpec, Scenario, SiteConfig};
 use schism_kv::RAFT;
+use schism_scenario::{RunSpec, Scenario, SiteConfig};
+use schism_sim::fault::kinds::Crash;
+use schism_sim::fault::schedule::{Fault, Target};
 use serde::{Deserialize, Serialize};
 
 const FRANKFURT: &str = "leader-in-frankfurt";

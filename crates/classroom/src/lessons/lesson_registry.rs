@@ -2,7 +2,7 @@
 
 use super::model_description::ModelDescription;
 use super::model_trait::{HasModelDescription, LessonModel, parse_model};
-use schism_core::scenario::{ScenarioError, TomlDocument, normalize_line_endings};
+use schism_scenario::{ScenarioError, TomlDocument, normalize_line_endings};
 use std::sync::{Arc, LazyLock};
 use toml::Spanned;
 use toml::de::DeValue;

@@ -11,8 +11,8 @@ use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
 use super::text_template::TextValues;
 use super::validation_error::ValidationError;
-use schism_core::rng;
 use schism_core::run::RunError;
+use schism_trace::rng;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

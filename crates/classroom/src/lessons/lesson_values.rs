@@ -8,7 +8,7 @@ use super::model_trait::LessonModel;
 use super::predictions::{Prediction, measured_value, unknown_claim_error};
 use super::text_template::{TemplateError, TextValues};
 use super::variant_comparison::VariantRun;
-use schism_core::scenario::{ScenarioError, TomlDocument};
+use schism_scenario::{ScenarioError, TomlDocument};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;

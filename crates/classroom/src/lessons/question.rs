@@ -3,7 +3,7 @@
 use super::predictions::{CheckedClaim, Prediction};
 use super::text_template::TextValues;
 use super::validation_error::ValidationError;
-use schism_core::rng;
+use schism_trace::rng;
 use serde::{Deserialize, Serialize};
 
 /// The domain separator for the hashes that shuffle choices.

@@ -16,8 +16,8 @@ use quinn_proto::congestion::{Controller, ControllerFactory};
 use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, ServerConfig, TransportConfig, VarInt,
 };
-use schism_core::host::Host;
-use schism_core::trace::HostId;
+use schism_sim::host::Host;
+use schism_trace::HostId;
 use std::any::Any;
 use std::io;
 use std::sync::Arc;

@@ -3,15 +3,15 @@
 //! A script decides when each node times out, which links work and where each client request goes. The nodes' own
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
-use schism_core::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::kv::{Key, Op};
 use schism_core::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism_core::scenario::{
+use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
+use schism_scenario::{
     FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
 };
-use schism_core::trace::time::ScenarioTime;
-use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
+use schism_sim::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
+use schism_sim::fault::schedule::{Fault, Target};
+use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 
 /// The one-way latency within a site.
 pub(super) const LOCAL_MS: u64 = 50;

@@ -6,17 +6,16 @@ use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use super::text_template::format_number;
-use schism_core::fault::kinds::Partition;
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::history::{Operation, OperationStatus};
-use schism_core::kv::Op;
+use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::metrics::operation_spans;
 use schism_core::metrics::request_spans::RequestTimeline;
-use schism_core::run::{CompletedRun, RunError, RunOptions, RunOutcome};
-use schism_core::run::{System, execute};
-use schism_core::scenario::{RunSettings, RunSpec, Scenario, find_built_in};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId};
+use schism_core::run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
+use schism_scenario::{RunSettings, RunSpec, Scenario, find_built_in};
+use schism_sim::fault::kinds::Partition;
+use schism_sim::fault::schedule::{Fault, Target};
+use schism_trace::kv::Op;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId};
 use std::collections::BTreeSet;
 
 /// Returns the built-in scenario with the given name.

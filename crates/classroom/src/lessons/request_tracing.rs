@@ -7,11 +7,11 @@
 //! The `http` and `dns` modules record connections, requests, responses and timeouts for every lesson that uses them. A
 //! lesson adds spans for its own queues and processing.
 
-use schism_core::host::Host;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
-use schism_core::network::link_model::ConnectionId;
-use schism_core::trace::HostId;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_sim::network::link_model::ConnectionId;
+use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

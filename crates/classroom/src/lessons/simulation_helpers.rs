@@ -5,17 +5,16 @@
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::fault::active_faults::{SiteHosts, Topology};
-use schism_core::fault::kinds::{Isolate, Messages};
-use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::rng::{self, RngStream};
 use schism_core::run::RunError;
-use schism_core::sim::{self, simulate};
-use schism_core::trace::HostId;
-use schism_core::trace::digest;
-use schism_core::trace::time::{DurationExt, ScenarioTime};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::fault::active_faults::{SiteHosts, Topology};
+use schism_sim::fault::kinds::{Isolate, Messages};
+use schism_sim::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::sim::{self, simulate};
+use schism_trace::rng::{self, RngStream};
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{HostId, digest};
 use std::rc::Rc;
 use std::time::Duration;
 

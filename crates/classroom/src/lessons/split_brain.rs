@@ -12,14 +12,14 @@ use super::replication_helpers::{
     majority, partition, percent_served, run_checked,
 };
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
-use schism_core::fault::kinds::Crash;
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::history::{Operation, OperationStatus};
-use schism_core::kv::{Key, Response};
+use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism_core::scenario::{RunSpec, ScriptedOp, SiteConfig};
-use schism_core::trace::Role;
+use schism_scenario::{RunSpec, ScriptedOp, SiteConfig};
+use schism_sim::fault::kinds::Crash;
+use schism_sim::fault::schedule::{Fault, Target};
 use schism_slides::RunState;
+use schism_trace::Role;
+use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};
 
 const DUAL_PRIMARY: &str = "dual-primary";

@@ -3,7 +3,7 @@
 use super::evidence_tables::EvidenceTable;
 use crate::tcp::events::{SocketId, TcpEvent, TcpLogEntry};
 use crate::tcp::segment::Segment;
-use schism_core::trace::time::TrueTime;
+use schism_trace::time::TrueTime;
 use std::collections::BTreeMap;
 
 /// The TCP logs, by host name.

@@ -17,11 +17,11 @@ use super::simulation_helpers::{
 };
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
-use schism_core::fault::schedule::Fault;
-use schism_core::host::Host;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::fault::schedule::Fault;
+use schism_sim::host::Host;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 use std::time::Duration;

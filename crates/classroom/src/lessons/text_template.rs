@@ -13,7 +13,7 @@
 use super::model_description::as_number;
 use super::validation_error::ValidationError;
 use minijinja::{Environment, Value};
-use schism_core::scenario::name_suggestions::allowed_names_help;
+use schism_scenario::name_suggestions::allowed_names_help;
 use std::collections::BTreeMap;
 
 /// The text of a placeholder whose value is unavailable.

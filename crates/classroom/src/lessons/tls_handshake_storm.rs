@@ -26,12 +26,12 @@ use super::simulation_helpers::{
 use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
 use rand::seq::SliceRandom;
 use rustls::{ClientConfig, HandshakeKind, ServerConfig};
-use schism_core::host::Host;
 use schism_core::metrics::request_spans::SpanKind;
-use schism_core::network::stream::Stream;
-use schism_core::rng;
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_sim::network::stream::Stream;
+use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;

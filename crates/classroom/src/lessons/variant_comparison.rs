@@ -4,8 +4,8 @@ use super::model_description::LessonVariant;
 use super::model_trait::{LessonModel, VariantResults, VariantSetup};
 use super::predictions::{CheckedClaim, check_predictions};
 use schism_core::run::RunError;
-use schism_core::sim::SimulationError;
-use schism_core::trace::digest::{Digest, DigestHasher, compute};
+use schism_sim::sim::SimulationError;
+use schism_trace::digest::{Digest, DigestHasher, compute};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -10,7 +10,7 @@ use crate::lessons::predictions::CheckedClaim;
 use crate::lessons::question::{GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
 use schism_core::report::request_span_encoding::RequestSpanTable;
-use schism_core::trace::digest::Digest;
+use schism_trace::digest::Digest;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 
 use crate::lessons::LessonFile;
 use schism_core::report::json_lines;
-use schism_core::trace::digest::{self, Digest};
+use schism_trace::digest::{self, Digest};
 use serde::{Deserialize, Serialize};
 
 /// A student's answers to one lesson.

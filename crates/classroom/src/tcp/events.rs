@@ -2,7 +2,7 @@
 
 use super::segment::Segment;
 use super::state_machine::State;
-use schism_core::trace::time::TrueTime;
+use schism_trace::time::TrueTime;
 
 /// The error that an application sees when a connection cannot be opened or ends prematurely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

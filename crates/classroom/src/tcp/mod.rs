@@ -27,11 +27,11 @@ pub(crate) use settings::{KeepAlive, TcpSettings};
 pub(crate) use state_machine::State;
 
 use events::SocketId;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::network::datagram_socket;
-use schism_core::network::ip_address::{host_address, host_at_address};
-use schism_core::trace::HostId;
-use schism_core::trace::time::TrueTime;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::datagram_socket;
+use schism_sim::network::ip_address::{host_address, host_at_address};
+use schism_trace::HostId;
+use schism_trace::time::TrueTime;
 use segment::TcpEndpoint;
 use stack::TcpStack;
 use std::cell::RefCell;

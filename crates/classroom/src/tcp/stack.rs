@@ -8,8 +8,8 @@ use super::events::{DropCounters, SocketId, TcpError, TcpEvent, TcpLogEntry};
 use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
 use super::state_machine::{State, TcpStateMachine};
-use schism_core::rng;
-use schism_core::trace::time::TrueTime;
+use schism_trace::rng;
+use schism_trace::time::TrueTime;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 

@@ -4,7 +4,7 @@
 
 use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
-use schism_core::trace::time::TrueTime;
+use schism_trace::time::TrueTime;
 use smoltcp::iface::{Config, Interface, PollResult, SocketHandle, SocketSet};
 use smoltcp::phy::{Device, DeviceCapabilities, Medium, RxToken, TxToken};
 use smoltcp::socket::tcp;

@@ -4,7 +4,7 @@ use super::events::{SocketId, TcpError, TcpEvent};
 use super::segment::{Segment, TcpEndpoint};
 use super::stack::TcpStack;
 use super::{DUPLICATE_ACKS, KeepAlive, RTO, State, TcpSettings};
-use schism_core::trace::time::TrueTime;
+use schism_trace::time::TrueTime;
 use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::time::Duration;

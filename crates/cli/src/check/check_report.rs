@@ -1,8 +1,9 @@
 //! The result of `schism check` for one file, for any model.
 
-use schism_commands::report::{Report, TextBuilder};
-use schism_core::check::linearizability::Witness;
-use schism_core::check::linearizability::explain::TimelineDetail;
+use schism_check_core::linearizability::Witness;
+use schism_check_core::linearizability::explain::TimelineDetail;
+use schism_commands::report::Report;
+use schism_core::report::text::TextBuilder;
 use schism_viewer::terminal_style::{pluralize, wrap_with_prefix};
 use serde::{Serialize, Serializer};
 

@@ -2,13 +2,13 @@
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
 use schism_check::history::formats::{InitialValue, InitialValueError};
-use schism_core::check::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
-use schism_core::check::linearizability::verify::{self, VerifyError};
-use schism_core::check::linearizability::{
+use schism_check_core::history::ColumnarHistory;
+use schism_check_core::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
+use schism_check_core::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
+use schism_check_core::linearizability::verify::{self, VerifyError};
+use schism_check_core::linearizability::{
     self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
 };
-use schism_core::history::ColumnarHistory;
-use schism_core::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism_viewer::shell_quote;
 use schism_viewer::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;

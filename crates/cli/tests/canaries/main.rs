@@ -8,8 +8,9 @@ mod raft;
 mod recordings;
 mod service;
 
-use schism_core::check::CheckName::{self, *};
-use schism_core::run::{PropertyTable, RunError, RunOptions, RunTarget, Verdict, execute_target};
+use schism_check_core::CheckName::{self, *};
+use schism_check_core::Verdict;
+use schism_core::run::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
 use serde_json::Value as Json;
 use std::process::ExitStatus;
 
@@ -191,7 +192,7 @@ fn check_cell(cell: Cell) -> Result<(), CellError> {
 }
 
 fn run_cell(Cell { kind, model, defect }: Cell, seed: u64) -> Result<PropertyTable, CellError> {
-    let mut scenario = schism_core::scenario::load("service").unwrap();
+    let mut scenario = schism_scenario::load("service").unwrap();
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
     let spec = scenario.generate(seed).unwrap();

@@ -1,17 +1,16 @@
 //! A wrapper that plants a defect in the built-in Raft store.
 
 use crate::{Defect, GARBAGE, PERIOD};
-use schism_core::disk::block_device::BlockDevice;
-use schism_core::host::Host;
-use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
 use schism_core::run::RunTarget;
-use schism_core::scenario::RunSettings;
 use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::{
-    AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties, SystemUnderTest,
-};
-use schism_core::trace::HostId;
+use schism_core::systems::{AttemptFuture, Cluster, OperationAttempt, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
+use schism_scenario::RunSettings;
+use schism_sim::disk::block_device::BlockDevice;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Command, Key, Op, RequestId, Response, Value};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
 use schism_core::run::{RunOptions, RunTarget, System, execute_target};
-use schism_core::scenario::{Recording, RunSettings, RunSpec, Scenario};
+use schism_scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");

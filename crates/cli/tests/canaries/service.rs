@@ -2,11 +2,11 @@
 
 use crate::{Defect, GARBAGE, PERIOD};
 use schism::prelude::*;
-use schism_core::host::lock;
 use schism_core::run::RunTarget;
-use schism_core::scenario::RunSettings;
-use schism_core::trace::time::TrueTime;
 use schism_harness::run_target_for_service;
+use schism_scenario::RunSettings;
+use schism_sim::host::lock;
+use schism_trace::time::TrueTime;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

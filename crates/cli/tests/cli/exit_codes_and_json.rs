@@ -88,8 +88,8 @@ fn exit_code_reflects_result() {
 #[test]
 fn scenario_expectations_name_known_systems() {
     schism_engines::systems::register_systems();
-    for (name, text) in schism_core::scenario::built_in_sources() {
-        schism_core::scenario::RunInput::parse(name, text, Some(&schism_core::run::System::names())).unwrap();
+    for (name, text) in schism_scenario::built_in_sources() {
+        schism_scenario::RunInput::parse(name, text, Some(&schism_core::run::System::names())).unwrap();
     }
 }
 

@@ -2,16 +2,15 @@
 
 use super::test_dir::{TestDir, assert_mentions};
 use crate::exit;
-use schism_core::fault::kinds::{Crash, FaultKindId};
-use schism_core::fault::schedule::{Fault, Origin};
-use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::{RunError, RunOptions, System, Verdict, generate};
+use schism_check_core::Verdict;
+use schism_core::run::{RunError, RunOptions, System, generate};
 use schism_core::runner::InProcessRunner;
-use schism_core::scenario::{
-    DeclaredSystem, Generator, Measurement, Recording, RunSpec, Scenario, load, load_recording,
-};
 use schism_core::shrink::Shrinker;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::{DeclaredSystem, Generator, Measurement, Recording, RunSpec, Scenario, load, load_recording};
+use schism_sim::fault::kinds::{Crash, FaultKindId};
+use schism_sim::fault::schedule::{Fault, Origin};
+use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::Command;

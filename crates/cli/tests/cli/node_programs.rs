@@ -5,7 +5,7 @@ mod process_lifecycle;
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, collapse_whitespace};
 use crate::exit;
-use schism_core::scenario::Recording;
+use schism_scenario::Recording;
 
 const THREE_NODES: &str = include_str!("../../../system-tests/tests/nodes/three-nodes.toml");
 const PARTITION: &str = include_str!("../../../system-tests/tests/nodes/partition.toml");

@@ -7,7 +7,7 @@ use schism_classroom::lessons::choice_simulation::simulate_choice;
 use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
 use schism_classroom::lessons::lesson_text::grade_answers;
 use schism_classroom::lessons::question::{AnswerChoice, Question, find_choice_letter};
-use schism_core::rng::seed_range::SeedRange;
+use schism_trace::rng::seed_range::SeedRange;
 
 /// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag
 /// disagrees with the simulation, or whose question has no criteria.

@@ -81,7 +81,7 @@ fn question_without_an_answer_under_modified_parameters_is_skipped() {
 #[test]
 fn scenario_is_rejected_as_a_lesson() {
     let dir = TestDir::new();
-    let (_, scenario_text) = schism_core::scenario::built_in_sources()[0];
+    let (_, scenario_text) = schism_scenario::built_in_sources()[0];
     dir.write("scenario.toml", scenario_text);
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson scenario.toml");
     assert_contains(&output.err, "scenario.toml is not a lesson file");

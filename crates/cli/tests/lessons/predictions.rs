@@ -6,7 +6,7 @@ use schism_classroom::lessons::lesson_text::grade_answers;
 use schism_classroom::lessons::predictions::{DecidingClaim, check_predictions};
 use schism_classroom::lessons::{LessonFile, LessonVariant, VariantComparison, compare_variants, find_lesson};
 use schism_classroom::report::evidence_chart::EvidenceChart;
-use schism_core::rng::seed_range::SeedRange;
+use schism_trace::rng::seed_range::SeedRange;
 
 /// Returns `true` if `answer` is graded as correct for the question at `index`, when the others are left blank.
 fn is_accepted(file: &LessonFile, comparison: &VariantComparison, index: usize, answer: String) -> bool {

@@ -4,7 +4,7 @@
 
 use schism_classroom::lessons::predictions::CheckedClaim;
 use schism_classroom::lessons::{LessonFile, VariantComparison, builtin_lessons, compare_variants, find_lesson};
-use schism_core::rng::seed_range::SEEDS_ENV_VAR;
+use schism_trace::rng::seed_range::SEEDS_ENV_VAR;
 
 pub(crate) const RAFT_LESSONS: [&str; 5] = [
     "raft-intro",

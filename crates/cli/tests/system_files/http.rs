@@ -2,7 +2,8 @@
 
 use super::{assert_prints, edit, write_files};
 use crate::exit;
-use schism_system_file::{SystemFile, SystemFileError};
+use schism_scenario::ScenarioError;
+use schism_system_file::SystemFile;
 use tempfile::TempDir;
 
 const SCENARIO: &str = r#"
@@ -224,6 +225,6 @@ fn fuzzer_stops_at_a_program_that_cannot_start() {
 
 /// The example of the guide, from `cargo test`.
 #[schism::test(seeds = 2)]
-fn replicated_python_store_is_linearizable() -> Result<SystemFile, SystemFileError> {
+fn replicated_python_store_is_linearizable() -> Result<SystemFile, ScenarioError> {
     SystemFile::load("../../examples/python-kv/system.toml")
 }

@@ -1,9 +1,9 @@
 //! Formats the kinds of fault as a list for the terminal. A test generates the table in `docs/reference/faults.md`.
 
 use super::report_trait::Report;
-use schism_core::fault::definition::FaultDescriptor;
-use schism_core::fault::kinds::{FaultCatalogueEntry, FaultKind};
 use schism_core::report::text::TextBuilder;
+use schism_sim::fault::definition::FaultDescriptor;
+use schism_sim::fault::kinds::{FaultCatalogueEntry, FaultKind};
 
 impl Report for FaultCatalogueEntry {
     const KIND: &str = "fault_kind";
@@ -24,7 +24,7 @@ impl Report for FaultCatalogueEntry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::fault::definition::NemesisPolicy;
+    use schism_sim::fault::definition::NemesisPolicy;
     use schism_viewer::terminal_style::wrap_text;
 
     const START_MARKER: &str =

@@ -1,8 +1,8 @@
 //! Facts about the leaders of a run, which several reports state in the same way.
 
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::run::CompletedRun;
-use schism_core::trace::EventKind;
+use schism_trace::EventKind;
 
 /// The shortest duration that does not round to `0.0 s`.
 pub(super) const MIN_DURATION_S: f64 = 0.05;

@@ -23,4 +23,3 @@ pub mod text_timeline;
 
 pub use report_trait::Report;
 pub use run_outcome::{FailureReport, RunReport};
-pub use schism_core::report::text::TextBuilder;

@@ -1,11 +1,11 @@
 //! The picture of `schism partitions`, with a row for each partition and a column for each system.
 
 use super::report_trait::Report;
-use schism_core::check::CheckName;
-use schism_core::check::leader_tenures::tenures;
-use schism_core::fault::schedule::{FaultKind, Target};
+use schism_check_core::leader_tenures::tenures;
+use schism_check_core::{CheckName, Verdict};
 use schism_core::report::text::TextBuilder;
-use schism_core::run::{CompletedRun, Verdict};
+use schism_core::run::CompletedRun;
+use schism_sim::fault::schedule::{FaultKind, Target};
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, TextCell, format_rows};

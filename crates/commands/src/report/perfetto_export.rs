@@ -4,10 +4,10 @@
 //! thread per client, with operations as slices. A delivered message is a flow from the sender's slice to the
 //! receiver's. Times are in simulated microseconds.
 
-use schism_core::history::{Operation, OperationStatus};
+use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::run::CompletedRun;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use schism_viewer::event_format::format_event;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,11 +1,11 @@
 //! The reports of a replay, which compare a recording with a new run.
 
 use super::report_trait::Report;
-use schism_core::check::CheckName;
+use schism_check_core::{CheckName, Verdict};
 use schism_core::report::text::TextBuilder;
-use schism_core::run::{RunOutcome, Verdict};
+use schism_core::run::RunOutcome;
 use schism_core::runner::vanished_failure::OtherSchedules;
-use schism_core::scenario::{RecordedVerdict, Recording};
+use schism_scenario::{RecordedVerdict, Recording};
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::Serialize;
 

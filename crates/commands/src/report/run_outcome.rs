@@ -2,8 +2,8 @@
 
 use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
 use super::report_trait::Report;
-use schism_core::check::{CheckName, format_seconds};
-use schism_core::history::text_escaping::escape_control_chars;
+use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_check_core::{CheckName, Verdict, format_seconds};
 use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
@@ -12,7 +12,7 @@ use schism_core::report::failure::{
 };
 use schism_core::report::text::TextBuilder;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
-use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
+use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
 use schism_core::sweep::group_by_reason;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};

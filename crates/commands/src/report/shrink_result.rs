@@ -2,15 +2,14 @@
 
 use super::report_trait::Report;
 use crate::recording_files::format_replay_command;
-use schism_core::check::format_seconds;
-use schism_core::fault::format;
-use schism_core::history::History;
-use schism_core::kv::Op;
+use schism_check_core::format_seconds;
+use schism_check_core::history::History;
 use schism_core::report::text::TextBuilder;
 use schism_core::run::System;
-use schism_core::scenario::shrink::Failure;
-use schism_core::scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
-use schism_core::shrink::{FaultNecessity, ShrinkResult};
+use schism_scenario::shrink::{Failure, FaultNecessity, ShrinkResult};
+use schism_scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
+use schism_sim::fault::format;
+use schism_trace::kv::Op;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -230,12 +229,12 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::history::{Operation, OperationStatus};
-    use schism_core::trace::time::ScenarioTime;
+    use schism_check_core::history::{Operation, OperationStatus};
+    use schism_trace::time::ScenarioTime;
 
     #[test]
     fn replaced_operation_is_listed_as_sent() {
-        let spec = schism_core::scenario::load("chaos").unwrap().generate(0).unwrap();
+        let spec = schism_scenario::load("chaos").unwrap().generate(0).unwrap();
         let write = spec
             .script
             .iter()

@@ -4,11 +4,11 @@ use super::report_trait::Report;
 use super::run_outcome::{format_counts, format_fault_counters, format_message_counters};
 use crate::CommandStatus;
 use crate::sweep_results::{EnumerationProgress, SweepSummary, SymptomGroup};
-use schism_core::history::text_escaping::escape_control_chars;
+use schism_check_core::Verdict;
+use schism_check_core::history::text_escaping::escape_control_chars;
 use schism_core::report::text::{TextBuilder, simulator_suffix};
-use schism_core::run::Verdict;
-use schism_core::scenario::SystemProfile;
 use schism_core::sweep::{SeedClass, SeedTally, describe_uncovered};
+use schism_scenario::SystemProfile;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 
 /// The column at which the values of the summary start.
@@ -379,7 +379,7 @@ fn format_list(prefix: &str, items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::scenario::CoveragePoint;
+    use schism_scenario::CoveragePoint;
     use schism_viewer::TerminalStyle;
 
     fn passing_summary() -> SweepSummary {

@@ -5,13 +5,13 @@ use super::leadership::MIN_DURATION_S;
 use super::report_trait::Report;
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
-use schism_core::check::{CheckName, format_seconds};
-use schism_core::compare::{has_expectation, resolved_role_targets, unmet_expectations};
+use schism_check_core::{CheckName, format_seconds};
+use schism_core::compare::{
+    OperationDifference, SystemComparison, has_expectation, resolved_role_targets, unmet_expectations,
+};
 use schism_core::report::text::{TextBuilder, simulator_suffix, split_certificate};
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
-use schism_core::run::{
-    CompletedRun, ConcurrentLeaders, OperationDifference, RunOutcome, SystemComparison, WriteResponse,
-};
+use schism_core::run::{CompletedRun, ConcurrentLeaders, RunOutcome, WriteResponse};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text};
 use serde::{Serialize, Serializer};
 use serde_json::json;

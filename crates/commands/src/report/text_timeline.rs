@@ -1,10 +1,10 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
-use schism_core::check::CheckName;
-use schism_core::check::leader_tenures::{LeaderTenure, tenures};
+use schism_check_core::CheckName;
+use schism_check_core::leader_tenures::{LeaderTenure, tenures};
 use schism_core::run::CompletedRun;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId, KeyScope, Role};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
 use std::collections::BTreeSet;
 use std::ops::Range;

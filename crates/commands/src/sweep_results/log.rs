@@ -6,12 +6,14 @@
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
-use schism_core::rng::seed_range::{SeedRange, SeedShard};
-use schism_core::run::{ErrorClass, RunOutcome, SimulatorKind};
-use schism_core::scenario::recorded_inputs::{FileHashes, RecordedInputs};
-use schism_core::scenario::{KnownFailure, ScheduleBound, SweepTolerance, SystemProfile};
+use schism_core::run::{ErrorClass, RunOutcome};
 use schism_core::sweep::REPLACEMENT_OFFSET;
-use schism_core::trace::digest::Digest;
+use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
+use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
+use schism_sim::fault::enumeration::ScheduleBound;
+use schism_sim::sim::SimulatorKind;
+use schism_trace::digest::Digest;
+use schism_trace::rng::seed_range::{SeedRange, SeedShard};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
@@ -453,7 +455,7 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
     LogHeader {
         scenario: "split-brain".into(),
         argument: "split-brain".into(),
-        scenario_digest: schism_core::trace::digest::compute(&1),
+        scenario_digest: schism_trace::digest::compute(&1),
         system: "raft".into(),
         sim: SimulatorKind::Turmoil,
         tolerate: None,
@@ -476,7 +478,7 @@ mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
     use schism_core::report::json_lines;
-    use schism_core::trace::digest;
+    use schism_trace::digest;
 
     fn header_for(seeds: Range<u64>) -> LogHeader {
         test_header(seeds.start, seeds.end - seeds.start)

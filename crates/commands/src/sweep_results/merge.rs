@@ -4,7 +4,7 @@
 //! therefore be merged again, even with logs that it already contains.
 
 use super::log::{LogError, LogHeader, ParsedLog, SeedEntry, ShardInfo};
-use schism_core::rng::seed_range::SeedShard;
+use schism_trace::rng::seed_range::SeedShard;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;
 use std::ops::Range;
@@ -173,7 +173,7 @@ mod tests {
     use crate::test_fixtures::passing_outcome;
     use schism_core::report::json_lines;
     use schism_core::run::{ErrorClass, RunOutcome};
-    use schism_core::trace::digest;
+    use schism_trace::digest;
 
     fn shard(shard: SeedShard, total: u64) -> LogHeader {
         let part = ShardInfo {

@@ -2,12 +2,14 @@
 
 use super::log::{AbortedSeed, LogHeader};
 use crate::CommandStatus;
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::FaultKindId;
-use schism_core::run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
-use schism_core::scenario::{CoveragePoint, ScheduleBound};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
 use schism_core::sweep::{SeedReport, SeedTally, TallyRule};
-use schism_core::trace::time::DurationExt;
+use schism_scenario::CoveragePoint;
+use schism_sim::fault::enumeration::ScheduleBound;
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::sim::SimulatorKind;
+use schism_trace::time::DurationExt;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -371,7 +373,7 @@ mod tests {
     use crate::report::Report;
     use crate::sweep_results::log::test_header;
     use crate::test_fixtures::{self, split_brain_outcome};
-    use schism_core::check::Violation;
+    use schism_check_core::Violation;
     use schism_core::report::text::TextBuilder;
     use schism_viewer::terminal_style::TerminalStyle;
 

@@ -1,11 +1,11 @@
 //! The log of the clients' attempts. The history has only the final result of each operation.
 
-use crate::host::SimStateAccess;
-use crate::kv::Response;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt};
-use crate::trace::HostId;
-use crate::trace::time::ScenarioTime;
+use schism_sim::host::SimStateAccess;
+use schism_trace::HostId;
+use schism_trace::kv::Response;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 

@@ -9,14 +9,14 @@
 //! stays there only if that node serves it and is at its own site. Otherwise, it continues with its previous node.
 
 use super::shared_state::SharedClientState;
-use crate::history::{Acknowledger, Operation, OperationStatus};
-use crate::host::{Host, SimStateAccess};
-use crate::kv::{Command, Key, Op, RequestId, Response, Value};
-use crate::scenario::ScriptedOp;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, HostId};
+use schism_check_core::history::{Acknowledger, Operation, OperationStatus};
+use schism_scenario::ScriptedOp;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::rc::Rc;

@@ -7,13 +7,13 @@
 use super::client::Client;
 use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
-use crate::history::Operation;
-use crate::host::SimStateAccess;
-use crate::kv::{Key, Op, Response, Value};
 use crate::progress::Activity;
-use crate::scenario::ScriptedOp;
-use crate::trace::HostId;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::Operation;
+use schism_scenario::ScriptedOp;
+use schism_sim::host::SimStateAccess;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op, Response, Value};
+use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 use tokio::time::Instant;
 

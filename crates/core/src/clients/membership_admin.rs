@@ -5,11 +5,12 @@
 //! leader hints, and retries until a node reports success or a different membership is requested.
 
 use super::shared_state::{MemberAbsence, SharedClientState};
-use crate::fault::schedule::FaultSubject;
-use crate::host::{Host, SimStateAccess};
-use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{HostId, HostSet};
+use crate::systems::{MembershipChange, ReconfigureRequest, ReconfigureResult};
+use schism_sim::fault::effect::Members;
+use schism_sim::fault::schedule::FaultSubject;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostId, HostSet};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;

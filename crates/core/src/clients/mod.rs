@@ -30,21 +30,22 @@ pub use ticket_sale::InteractiveCustomers;
 pub use warm_up::WarmUpTimeout;
 pub use workload_config::ClientLoadConfig;
 
-use crate::executor::process_table::NodePanic;
-use crate::fault::schedule::FaultKind;
-use crate::history::History;
-use crate::host::event_recorder::EventRecorder;
-use crate::host::sim_state::SimState;
-use crate::host::{Host, SimStateAccess};
-use crate::kv::{Key, RequestId, Value};
 use crate::progress::MeasurementProgress;
-use crate::scenario::ScriptedOp;
-use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
-use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture, wire_codec};
-use crate::trace::time::{ScenarioTime, serde_nanos};
-use crate::trace::{EncodedState, EventKind, HostId, HostSet, StateFields, digest};
+use crate::systems::{Cluster, ExecutorRequirement, Observability};
 use client::{Client, OperationSource};
 use final_requests::UsedWrites;
+use schism_check_core::history::History;
+use schism_scenario::ScriptedOp;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::NodePanic;
+use schism_sim::fault::schedule::FaultKind;
+use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::host::sim_state::SimState;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
+use schism_trace::kv::{Key, RequestId, Value};
+use schism_trace::time::{ScenarioTime, serde_nanos};
+use schism_trace::{EncodedState, EventKind, HostId, HostSet, StateFields, digest};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
 use std::cell::{Cell, RefCell};
@@ -362,8 +363,8 @@ impl ClusterSimulation {
         let field = |(key, value): (&Key, &Value)| (self.shared.cluster.name_state_field(*key), value.to_string());
         let fields: StateFields = state.iter().map(field).collect();
         EncodedState {
-            bytes: wire_codec::encode(&fields),
-            decode: wire_codec::decode,
+            bytes: schism_trace::postcard_encoding::encode(&fields),
+            decode: schism_trace::postcard_encoding::decode,
         }
     }
 

@@ -8,14 +8,14 @@
 //! role, redirect those requests to a node that serves them, or take over the other role.
 
 use super::attempt_log::AttemptLog;
-use crate::history::{History, Operation};
-use crate::host::{Host, SimStateAccess};
-use crate::kv::Op;
-use crate::network::sim_network::ClientTraffic;
 use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, HostId, HostSet};
+use schism_check_core::history::{History, Operation};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::sim_network::ClientTraffic;
+use schism_trace::kv::Op;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::mem::discriminant;

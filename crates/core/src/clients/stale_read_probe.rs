@@ -5,12 +5,12 @@
 //! reads as soon as its node becomes leader, and then backs off exponentially. Its reads are not part of the history.
 //! Instead, `crates/check-core/src/raft/read_index.rs` detects stale reads from the trace.
 
-use crate::host::{Host, SimStateAccess};
-use crate::kv::{Command, Key, Op, RequestId};
 use crate::systems::client_protocol::ClientRequest;
-use crate::trace::postcard_encoding::encode;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, MessageKind};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::kv::{Command, Key, Op, RequestId};
+use schism_trace::postcard_encoding::encode;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, MessageKind};
 use std::time::Duration;
 
 /// The initial interval between reads, and the interval at which leadership is polled.

@@ -4,11 +4,11 @@
 //! before any host runs at the instant when the operation is due. Replaying the recorded script therefore reproduces an
 //! interactive run exactly.
 
-use crate::history::Operation;
-use crate::host::sim_state::SimState;
-use crate::kv::Key;
-use crate::scenario::ScriptedOp;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::Operation;
+use schism_scenario::ScriptedOp;
+use schism_sim::host::sim_state::SimState;
+use schism_trace::kv::Key;
+use schism_trace::time::ScenarioTime;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;

@@ -2,9 +2,9 @@
 
 use super::client::Client;
 use super::final_requests::UsedWrites;
-use crate::host::SimStateAccess;
 use crate::progress::{Activity, describe_run};
-use crate::trace::{Event, EventKind};
+use schism_sim::host::SimStateAccess;
+use schism_trace::{Event, EventKind};
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::pin;

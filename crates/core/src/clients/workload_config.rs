@@ -1,7 +1,7 @@
 //! The configuration and script of the clients.
 
-use crate::scenario::{ScriptedOp, size_limits};
 use crate::systems::SystemProperties;
+use schism_scenario::{ScriptedOp, size_limits};
 use std::time::Duration;
 
 /// An exclusive upper bound on the number of operations in a sale.

@@ -1,7 +1,7 @@
 //! Points to the simulated date if a system does not start because it rejects a certificate.
 
-use crate::scenario::StartDate;
-use crate::sim::SimulationError;
+use schism_scenario::StartDate;
+use schism_sim::sim::SimulationError;
 
 /// Parts of the messages of OpenSSL, Go, Java, .NET and rustls, in lower case. The peer of the program that rejects a
 /// certificate is not told why, so any mention of one counts.

@@ -1,15 +1,15 @@
 //! Decides whether a run has failed before it is over. Restarting a broken system, and waiting for it to recover, would
 //! otherwise take most of the time of a search.
 
-use crate::check::{OperationNames, SearchBudget, linearizability, lost_write};
 use crate::clients::{EndCondition, InterimReport};
-use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
-use crate::sim::{SimOutput, SimProgress, SimulationSpec};
 use crate::systems::target_and_checker::RunTarget;
-use crate::trace::time::ScenarioTime;
 use crate::verdict::exit_causes::ExitCauses;
 use crate::verdict::process_failures;
+use schism_check_core::history::History;
+use schism_check_core::{OperationNames, SearchBudget, linearizability, lost_write};
+use schism_sim::sim::{SimOutput, SimProgress, SimulationSpec};
+use schism_trace::time::ScenarioTime;
 
 /// The search steps of one evaluation. The final check decides a history that needs more.
 const MAX_STEPS: u64 = 10_000;

@@ -5,10 +5,10 @@ mod failure_detection;
 
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
 use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
-use crate::scenario::{HostSettings, RunSpec};
-use crate::sim::{SimulationError, SimulatorKind, simulate_while};
 use crate::systems::{ExecutorRequirement, SystemProperties};
 use crate::verdict::{checks, process_failures};
+use schism_scenario::{HostSettings, RunSpec};
+use schism_sim::sim::{SimulationError, SimulatorKind, simulate_while};
 use std::borrow::Cow;
 use std::rc::Rc;
 

@@ -4,12 +4,12 @@
 
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
-use crate::fault::active_faults::ActiveFaults;
-use crate::fault::schedule::FaultKind;
-use crate::history::History;
-use crate::scenario::CoveragePoint;
-use crate::sim::SimulationSpec;
-use crate::trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
+use schism_check_core::history::History;
+use schism_scenario::CoveragePoint;
+use schism_sim::fault::active_faults::ActiveFaults;
+use schism_sim::fault::schedule::FaultKind;
+use schism_sim::sim::SimulationSpec;
+use schism_trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The coverage points that only the events of a replicated log can reveal.

@@ -1,8 +1,8 @@
 //! The start and end times of a run's faults, extracted from its trace.
 
-use crate::fault::topology::RoleHolders;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, Trace};
+use schism_sim::fault::topology::RoleHolders;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, Trace};
 use std::collections::BTreeMap;
 
 /// The time during which a fault was active.

@@ -1,10 +1,9 @@
 //! Coverage points derived from client requests and responses, which apply to any system.
 
-use crate::history::History;
-use crate::rng;
-use crate::scenario::CoveragePoint;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, MessageId, Role};
+use schism_check_core::history::History;
+use schism_scenario::CoveragePoint;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, MessageId, Role, rng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -183,10 +182,10 @@ impl ClientCoverage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Acknowledger, Operation, OperationStatus};
-    use crate::kv::{Key, Op, Response};
-    use crate::trace::{KeyScope, MessageKind};
     use CoveragePoint::{CrashWithRequestInFlight, LeaderReplaced, RequestToDeposedLeader, ResponseAfterTimeout};
+    use schism_check_core::history::{Acknowledger, Operation, OperationStatus};
+    use schism_trace::kv::{Key, Op, Response};
+    use schism_trace::{KeyScope, MessageKind};
 
     const CLIENT: HostId = HostId(3);
 

@@ -8,13 +8,13 @@ pub mod request_spans;
 pub mod situations;
 pub(crate) mod write_outages;
 
-use crate::fault::schedule::{FaultKind, FaultSchedule};
-use crate::history::History;
 use crate::plan::RunPlan;
-use crate::scenario::{RunSettings, ScriptedOp};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
+use schism_check_core::history::History;
+use schism_scenario::{RunSettings, ScriptedOp};
+use schism_sim::fault::schedule::{FaultKind, FaultSchedule};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -217,8 +217,8 @@ impl OperationResults {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Operation, OperationStatus};
-    use crate::kv::Response;
+    use schism_check_core::history::{Operation, OperationStatus};
+    use schism_trace::kv::Response;
 
     const SEED: u64 = 7;
 
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
-        let scenario = crate::scenario::load("split-brain").unwrap();
+        let scenario = schism_scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
         let ended = ScenarioTime::from_secs(8);
 
@@ -289,7 +289,7 @@ mod tests {
 
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
-        let scenario = crate::scenario::load("split-brain").unwrap();
+        let scenario = schism_scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
         let script = &plan.load.script;
 
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn operations_are_counted_for_the_periods_of_the_faults() {
-        let scenario = crate::scenario::load("split-brain").unwrap();
+        let scenario = schism_scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
 
         let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);

@@ -5,11 +5,11 @@
 //! that request was sent is attributed to failed attempts.
 
 use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
-use crate::history::{Operation, OperationStatus};
-use crate::kv::RequestId;
 use crate::run::CompletedRun;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, MessageId, MessageKind};
+use schism_check_core::history::{Operation, OperationStatus};
+use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The phases of a request in simulated time, from when it is offered until it completes or is abandoned. The spans are
 //! contiguous, so their durations add up to the request's latency.
 
-use crate::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;

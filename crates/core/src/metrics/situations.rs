@@ -1,14 +1,14 @@
 //! The effects of faults, and the situations in which the rules of Raft matter. A test that rarely reached one might pass
 //! even if the corresponding rule were missing.
 
-use crate::executor::process_table::StorageFailure;
-use crate::fault::active_faults::affected_links;
-use crate::fault::message_chaos::MessageFaultKind;
-use crate::fault::schedule::FaultKind;
 use crate::run::CompletedRun;
-use crate::scenario::CoveragePoint;
 use crate::systems::client_protocol::ClientReply;
-use crate::trace::{DropReason, EventKind, HostId, HostSet, MessageKind, Role};
+use schism_scenario::CoveragePoint;
+use schism_sim::executor::process_table::StorageFailure;
+use schism_sim::fault::active_faults::affected_links;
+use schism_sim::fault::message_chaos::MessageFaultKind;
+use schism_sim::fault::schedule::FaultKind;
+use schism_trace::{DropReason, EventKind, HostId, HostSet, MessageKind, Role};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use strum::IntoEnumIterator;
@@ -181,7 +181,7 @@ fn is_transfer_request(kind: EventKind) -> bool {
     else {
         return false;
     };
-    payload != crate::rng::hash_bytes(0, &[])
+    payload != schism_trace::rng::hash_bytes(0, &[])
 }
 
 /// Returns whether a node had a wanted event after its disk was wiped.

@@ -8,11 +8,11 @@
 //! outage.
 
 use super::fault_spans::fault_spans;
-use crate::fault::schedule::{FaultSchedule, Origin};
-use crate::history::History;
-use crate::trace::Trace;
-use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::verdict::outcome::WriteOutage;
+use schism_check_core::history::History;
+use schism_sim::fault::schedule::{FaultSchedule, Origin};
+use schism_trace::Trace;
+use schism_trace::time::{DurationExt, ScenarioTime};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -106,11 +106,11 @@ impl WriteTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::Crash;
-    use crate::fault::schedule::{Fault, Target};
-    use crate::history::{Operation, OperationStatus};
-    use crate::kv::{Key, Op, Response};
-    use crate::trace::{Event, EventKind, HostId};
+    use schism_check_core::history::{Operation, OperationStatus};
+    use schism_sim::fault::kinds::Crash;
+    use schism_sim::fault::schedule::{Fault, Target};
+    use schism_trace::kv::{Key, Op, Response};
+    use schism_trace::{Event, EventKind, HostId};
 
     /// Returns an acknowledged write with the given start and end times.
     fn acked(start_ms: u64, end_ms: u64) -> Operation {

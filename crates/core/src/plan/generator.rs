@@ -1,12 +1,12 @@
 //! Creates the generator of a scenario for a system.
 
-use crate::host::lock;
 use crate::progress::{Activity, describe_run};
 use crate::run::{RunError, RunOptions, System};
 use crate::runner::{Capture, InProcessRunner, Runner};
-use crate::scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};
 use crate::systems::{Cluster, PromisedAvailability};
-use crate::trace::time::DurationExt;
+use schism_scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};
+use schism_sim::host::lock;
+use schism_trace::time::DurationExt;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,12 +1,12 @@
 //! Extracts the times and features of a system from one of its measurements.
 
-use crate::check::leader_tenures;
-use crate::fault::schedule::FaultKind;
-use crate::history::Operation;
-use crate::scenario::{Measurement, SystemProfile};
-use crate::trace::time::{DurationExt, ScenarioTime};
-use crate::trace::{EventKind, HostId, KeyScope, Role};
 use crate::verdict::outcome::CompletedRun;
+use schism_check_core::history::Operation;
+use schism_check_core::leader_tenures;
+use schism_scenario::{Measurement, SystemProfile};
+use schism_sim::fault::schedule::FaultKind;
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{EventKind, HostId, KeyScope, Role};
 use std::time::Duration;
 
 impl From<&CompletedRun> for Measurement {

@@ -6,11 +6,11 @@ mod measurement;
 pub use generator::{create_generator, declared_system, generate, generate_for_all};
 
 use crate::clients::ClientLoadConfig;
-use crate::fault::schedule::{Fault, FaultSchedule};
-use crate::history::Operation;
-use crate::scenario::RunSpec;
-use crate::sim::SimulationSpec;
-use crate::trace::time::DurationExt;
+use schism_check_core::history::Operation;
+use schism_scenario::RunSpec;
+use schism_sim::fault::schedule::{Fault, FaultSchedule};
+use schism_sim::sim::SimulationSpec;
+use schism_trace::time::DurationExt;
 use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.

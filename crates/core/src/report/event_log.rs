@@ -1,12 +1,12 @@
 //! One chronological log of a run: faults, changes of the nodes, their output, the clients' attempts and the violations.
 
 use crate::clients::attempt_log::AttemptRecord;
-use crate::history::Operation;
-use crate::history::text_escaping::escape_control_chars;
 use crate::run::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId};
+use schism_check_core::history::Operation;
+use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId};
 use schism_viewer::event_format::describe_event;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,11 +1,11 @@
 //! The report of a failed run, which commands and property tests share, and the parts of it that other reports use.
 
 use super::text::{TextBuilder, simulator_suffix};
-use crate::check::format_seconds;
-use crate::executor::process_table::NodeExit;
-use crate::history::text_escaping::escape_control_chars;
 use crate::report::explanation::{Explanation, Step};
-use crate::run::{CompletedRun, RunOutcome, Verdict};
+use crate::run::{CompletedRun, RunOutcome};
+use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_check_core::{Verdict, format_seconds};
+use schism_sim::executor::process_table::NodeExit;
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, format_rows};
 

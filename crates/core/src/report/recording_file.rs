@@ -6,13 +6,12 @@
 //! nodes and the events.
 
 use super::atomic_file::write_atomic;
-use crate::rng;
 use crate::run::CompletedRun;
-use crate::scenario::Recording;
-use crate::trace::{Event, MAX_EVENTS, Trace};
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
+use schism_scenario::Recording;
+use schism_trace::{Event, MAX_EVENTS, Trace, rng};
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;

@@ -2,7 +2,7 @@
 //! durations are stored.
 
 use crate::metrics::request_spans::{RequestTimeline, SpanKind};
-use crate::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,7 +1,7 @@
 //! The text form of reports.
 
-use crate::history::text_escaping::escape_control_chars;
-use crate::run::SimulatorKind;
+use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_sim::sim::SimulatorKind;
 use schism_viewer::terminal_style::{Highlight, TerminalStyle, wrap_with_prefix};
 
 /// A builder for report text. The text is wrapped to 80 columns, and coloured or restricted to ASCII as the style

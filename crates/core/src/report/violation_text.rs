@@ -1,9 +1,9 @@
 //! Descriptions of violations and differences between systems, shared by the text and HTML reports.
 
-use crate::check::format_seconds;
-use crate::compare::{CompletionStatus, ObservedResult};
-use crate::kv;
-use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome, Verdict};
+use crate::compare::{CompletionStatus, ObservedResult, OperationDifference};
+use crate::run::{PropertyStatus, PropertyTable, RunOutcome};
+use schism_check_core::{Verdict, format_seconds};
+use schism_trace::kv;
 use schism_viewer::terminal_style::pluralize;
 
 /// The number of certificates per check that reports show by default.

@@ -6,7 +6,7 @@
 use super::{Capture, RunSummary, Runner};
 use crate::report::recording_file::decode_trace;
 use crate::run::RunError;
-use crate::scenario::{Recording, RunSpec};
+use schism_scenario::{Recording, RunSpec};
 use schism_viewer::event_format::describe_digest_mismatch;
 
 /// The diagnosis if programs that run as simulated processes are not deterministic.

@@ -2,8 +2,9 @@
 
 use super::{Capture, Runner};
 use crate::progress::Activity;
-use crate::run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement, Verdict};
-use crate::scenario::{Recording, RunSpec};
+use crate::run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement};
+use schism_check_core::Verdict;
+use schism_scenario::{Recording, RunSpec};
 use serde::Serialize;
 use std::fmt;
 

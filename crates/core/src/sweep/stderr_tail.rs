@@ -1,6 +1,6 @@
 //! Captures the last lines of a child process's stderr, to explain a crash.
 
-use crate::host::lock;
+use schism_sim::host::lock;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 use std::sync::mpsc::{Receiver, channel};

@@ -12,11 +12,10 @@
 
 use super::seed_report::{SeedClass, SeedReport};
 use super::untested::Untested;
-use crate::check::CheckName;
-use crate::run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement, Verdict};
-use crate::scenario::shrink::Failure;
-use crate::scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
-use schism_scenario::shrink::{FailedCheck, join_check_names};
+use crate::run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement};
+use schism_check_core::{CheckName, Verdict};
+use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
+use schism_scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! Collects the checks and the kinds of fault that no seed has tested.
 
-use crate::check::CheckName;
-use crate::fault::kinds::FaultKindId;
 use crate::run::{PropertyStatus, RunOutcome};
+use schism_check_core::CheckName;
+use schism_sim::fault::kinds::FaultKindId;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt::Display;

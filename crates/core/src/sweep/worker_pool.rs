@@ -4,7 +4,7 @@
 //! that leaks between runs. A worker that fails is replaced.
 
 use super::worker_process::{WorkerError, WorkerProcess};
-use crate::host::lock;
+use schism_sim::host::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Mutex;

@@ -5,7 +5,7 @@
 
 use super::stderr_tail::StderrTail;
 use crate::runner::watchdog;
-use crate::sim::StepCounter;
+use schism_sim::sim::StepCounter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, BufRead, BufReader, Write};

@@ -1,9 +1,9 @@
 //! The client and admin protocol, which is shared by all built-in systems.
 
-use super::wire_codec::{decode, encode};
 use super::{ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
-use crate::kv::{Command, Response};
-use crate::trace::{HostId, MessageKind};
+use schism_trace::kv::{Command, Response};
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::{HostId, MessageKind};
 use serde::{Deserialize, Serialize};
 
 /// A request that carries one attempt at a client command.

@@ -3,7 +3,6 @@
 //!
 //! * [`registry`]: finds systems by name.
 //! * [`client_protocol`]: the protocol between clients and nodes.
-//! * [`wire_codec`]: the wire format of messages.
 //! * [`row_database`], [`typed_rows`]: a journaled row store on a node's disk.
 
 pub mod client_protocol;
@@ -13,16 +12,17 @@ pub mod row_database;
 mod system_under_test;
 pub(crate) mod target_and_checker;
 pub mod typed_rows;
-pub mod wire_codec;
 
-use crate::executor::process_table::NodePanic;
-use crate::history::Operation;
-use crate::host::{Host, SimStateAccess};
-use crate::kv::{Command, Key, Op, Response, Value};
-use crate::network::rpc_transport::RpcError;
-use crate::scenario::RunSettings;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
+use schism_check_core::history::Operation;
+use schism_scenario::{BootstrapPolicy, RunSettings};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::NodePanic;
+use schism_sim::fault::effect::Members;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::rpc_transport::RpcError;
+use schism_trace::kv::{Command, Key, Op, Response, Value};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -30,13 +30,10 @@ use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::executor::host_task::ProcessFuture;
-pub use crate::fault::effect::Members;
 use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-pub use schism_scenario::{BootstrapPolicy, FaultAssumptions, HostSettings, KnownFailure};
 pub use system_under_test::SystemUnderTest;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
@@ -60,7 +57,7 @@ pub trait Cluster: SystemUnderTest {
     }
 
     /// Returns whether `key` may be among the keys that a leader of `scope` serves.
-    fn is_in_scope(&self, _key: Key, _scope: crate::trace::KeyScope) -> bool {
+    fn is_in_scope(&self, _key: Key, _scope: schism_trace::KeyScope) -> bool {
         true
     }
 
@@ -248,7 +245,7 @@ impl OperationAttempt<'_> {
 
     /// Sends the command using the built-in client protocol and waits for the reply.
     async fn call(self) -> AttemptResult {
-        let payload = wire_codec::encode(&ClientRequest { command: self.command });
+        let payload = postcard_encoding::encode(&ClientRequest { command: self.command });
         let message_index = Some(self.id().to_message_number());
         let transport = self.client.transport();
         let call = transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index);

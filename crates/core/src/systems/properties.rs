@@ -103,12 +103,12 @@ pub enum Observability {
 /// The executors on which a system's nodes can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExecutorRequirement {
-    /// Either simulator. turmoil carries only the messages of [`Host::transport`](crate::host::Host::transport).
+    /// Either simulator. turmoil carries only the messages of [`Host::transport`](schism_sim::host::Host::transport).
     Any,
     /// Only the `fast` simulator, because the nodes use streams or datagrams.
     Fast,
     /// A tokio runtime for each host, because third-party code may spawn tasks directly.
     RuntimePerHost,
-    /// Likewise, but the nodes use only [`Host::transport`](crate::host::Host::transport), whose messages turmoil carries.
+    /// Likewise, but the nodes use only [`Host::transport`](schism_sim::host::Host::transport), whose messages turmoil carries.
     RuntimePerHostOnTurmoil,
 }

@@ -1,8 +1,8 @@
 //! The systems under test, and the registry in which commands and files find them by name.
 
 use super::target_and_checker::{ModelChecker, RunTarget};
-use crate::scenario::{RunSettings, SystemExpectation};
 use crate::systems::{Cluster, Deployment};
+use schism_scenario::{RunSettings, SystemExpectation};
 use serde::Serialize;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

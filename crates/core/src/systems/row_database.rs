@@ -18,10 +18,9 @@
 //! The device grows in fixed steps, and its last sector always stays blank. If it has another length, or data in that
 //! sector, it was truncated.
 
-use crate::disk::block_device::BlockDevice;
-use crate::host::lock;
-use crate::rng;
-use crate::trace::postcard_encoding;
+use schism_sim::disk::block_device::BlockDevice;
+use schism_sim::host::lock;
+use schism_trace::{postcard_encoding, rng};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -597,7 +596,7 @@ fn decode_frame<T: DeserializeOwned>(generation: u64, bytes: &[u8]) -> Option<(T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::block_device::MemoryDevice;
+    use schism_sim::disk::block_device::MemoryDevice;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 

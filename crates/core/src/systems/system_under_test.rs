@@ -1,7 +1,8 @@
 //! The optional behaviour that a built-in system and a user's service declare in the same way.
 
-use super::{FaultAssumptions, HostSettings, KnownFailure, ReconfigureFuture, ReconfigureRequest};
-use crate::kv::{Op, RequestId};
+use super::{ReconfigureFuture, ReconfigureRequest};
+use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure};
+use schism_trace::kv::{Op, RequestId};
 use std::collections::BTreeMap;
 
 /// The limits, readiness and administration of a system. This is the supertrait of [`Cluster`](super::Cluster) and of

@@ -1,10 +1,10 @@
 //! The target of a run, and the checker for its history.
 
-use crate::check::linearizability::SearchBudget;
-use crate::check::linearizability::verify::CertificateError;
-use crate::check::{CheckName, Violation};
-use crate::history::History;
 use crate::systems::Cluster;
+use schism_check_core::history::History;
+use schism_check_core::linearizability::SearchBudget;
+use schism_check_core::linearizability::verify::CertificateError;
+use schism_check_core::{CheckName, Violation};
 use std::sync::Arc;
 
 /// A cluster to run, together with the checker for its history.

@@ -1,7 +1,7 @@
 //! Typed access to the rows of a [`Database`].
 
 use super::row_database::{Database, DatabaseOpenError};
-use super::wire_codec::encode;
+use schism_trace::postcard_encoding::encode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
@@ -59,7 +59,7 @@ pub fn decode_row<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::block_device::MemoryDevice;
+    use schism_sim::disk::block_device::MemoryDevice;
 
     #[test]
     fn load_returns_latest_values() {

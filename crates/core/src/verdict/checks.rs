@@ -10,27 +10,27 @@ use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
 use super::{process_failures, promised_properties, warm_up_trial};
-use crate::check::leader_tenures::LeaderOverlap;
-use crate::check::split_brain::{SplitBrainParams, SplitBrainReport};
-use crate::check::{
-    self, Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, lost_write,
-};
 use crate::clients::ClientReport;
-use crate::executor::process_table::{NodeExit, NodePanic};
-use crate::fault::kinds::FaultKind;
-use crate::fault::schedule::{Fault, Origin};
-use crate::history::{History, OperationStatus};
-use crate::kv::Key;
 use crate::metrics;
 use crate::metrics::{coverage_counts, write_outages};
 use crate::plan::RunPlan;
 use crate::run::RunError;
-use crate::scenario::{CoveragePoint, RunSpec};
-use crate::sim::{SimOutput, SimulatorKind};
 use crate::systems::Cluster;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use crate::trace::time::{DurationExt, ScenarioTime};
-use crate::trace::{EventKind, Trace, digest};
+use schism_check_core::history::{History, OperationStatus};
+use schism_check_core::leader_tenures::LeaderOverlap;
+use schism_check_core::split_brain::{SplitBrainParams, SplitBrainReport};
+use schism_check_core::{
+    Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, lost_write,
+};
+use schism_scenario::{CoveragePoint, RunSpec};
+use schism_sim::executor::process_table::{NodeExit, NodePanic};
+use schism_sim::fault::kinds::FaultKind;
+use schism_sim::fault::schedule::{Fault, Origin};
+use schism_sim::sim::{SimOutput, SimulatorKind};
+use schism_trace::kv::Key;
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{EventKind, Trace, digest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -286,7 +286,7 @@ impl CheckInput<'_> {
             is_in_scope: &|key, scope| self.target.cluster.is_in_scope(key, scope),
             names: self.operation_names(),
         };
-        check::split_brain::check(self.history, &self.output.trace, &params)
+        schism_check_core::split_brain::check(self.history, &self.output.trace, &params)
     }
 
     /// Returns the lost writes, and the repeated writes that make others seem lost.
@@ -328,18 +328,22 @@ impl CheckInput<'_> {
         let trace = &self.output.trace;
         if self.uses_node_protocol() {
             let key_value_history = self.target.checker.is_none().then_some(self.history);
-            let broken_rules = check::raft::check_reported(trace, key_value_history, self.spec.report_options());
+            let broken_rules =
+                schism_check_core::raft::check_reported(trace, key_value_history, self.spec.report_options());
             // A broken rule comes first, because it explains what the clients saw.
             violations.splice(0..0, broken_rules);
         } else {
-            violations.extend(check::raft::check(trace));
+            violations.extend(schism_check_core::raft::check(trace));
         }
 
         if self.properties.has_unique_terms {
-            violations.extend(check::one_leader_per_term::check(trace));
+            violations.extend(schism_check_core::one_leader_per_term::check(trace));
         }
-        violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault()));
-        violations.extend(check::majority_durability::check(trace));
+        violations.extend(schism_check_core::lease_exclusivity::check(
+            trace,
+            self.first_clock_fault(),
+        ));
+        violations.extend(schism_check_core::majority_durability::check(trace));
     }
 
     /// Adds the failures of processes and assertions, so that likely causes come first: the cluster's assertion, the
@@ -475,7 +479,7 @@ impl CheckInput<'_> {
         let counters = self.count_events(coverage[&CoveragePoint::NodeStopped]);
         let early_end = self.clients.has_ended_early.then_some(self.output.ended);
         let scripted = self.scripted_history();
-        let overlaps = check::leader_tenures::overlaps(trace);
+        let overlaps = schism_check_core::leader_tenures::overlaps(trace);
 
         let mut outcome = RunOutcome {
             scenario: self.spec.settings.name.clone(),
@@ -504,12 +508,12 @@ impl CheckInput<'_> {
             failed: count_operations(&scripted, |status| matches!(status, OperationStatus::Fail)),
             unknown: count_operations(&scripted, |status| matches!(status, OperationStatus::Info)),
             lost_acked_writes: count_lost_writes(&violations),
-            conflicting_acks: check::split_brain::count_conflicting_acks(&violations),
+            conflicting_acks: schism_check_core::split_brain::count_conflicting_acks(&violations),
             violations,
-            leader_changes: check::leader_tenures::count_leader_changes(trace),
-            leader_overlap_s: check::leader_tenures::total_duration(&overlaps).decimal_secs(),
+            leader_changes: schism_check_core::leader_tenures::count_leader_changes(trace),
+            leader_overlap_s: schism_check_core::leader_tenures::total_duration(&overlaps).decimal_secs(),
             two_writers_s: results.two_writers.decimal_secs(),
-            acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
+            acks_by_node: schism_check_core::leader_tenures::acks_by_node(&scripted, trace),
             availability: metrics::availability(&self.spec.settings, self.plan, history, early_end),
             recovered_ms: results.recovery.recovered_after.map(Duration::whole_millis),
             outages: write_outages::measure_outages(&spec.schedule, trace, history),
@@ -528,7 +532,7 @@ impl CheckInput<'_> {
         };
 
         outcome.decide(reasons);
-        check::sort_most_specific_first(&mut outcome.violations);
+        schism_check_core::sort_most_specific_first(&mut outcome.violations);
         outcome
     }
 
@@ -586,7 +590,12 @@ fn count_lost_writes(violations: &[Violation]) -> u64 {
 }
 
 fn describe_exit(exit: &NodeExit) -> String {
-    format!("{} at {}: {}", exit.host, check::format_seconds(exit.time), exit.reason)
+    format!(
+        "{} at {}: {}",
+        exit.host,
+        schism_check_core::format_seconds(exit.time),
+        exit.reason
+    )
 }
 
 fn linearizability_violation(witness: &linearizability::Witness, history: &History) -> Violation {

@@ -10,17 +10,17 @@
 //! must be connected to it in the same way.
 
 use super::data_loss::loss_times;
-use crate::check::leader_tenures::{LeaderTenure, tenures};
-use crate::check::majority_availability::ConnectedMajority;
-use crate::fault::active_faults::{ActiveFaults, DiskState, LinkState, LinkStatus, ProcessState};
-use crate::fault::effect::TargetResolver;
-use crate::fault::message_chaos::MessageChaos;
-use crate::fault::schedule::Fault;
-use crate::fault::topology::TargetRole;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
-use crate::sim::SimulationSpec;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, HostId, HostSet, MessageKind, Trace};
+use schism_check_core::leader_tenures::{LeaderTenure, tenures};
+use schism_check_core::majority_availability::ConnectedMajority;
+use schism_sim::fault::active_faults::{ActiveFaults, DiskState, LinkState, LinkStatus, ProcessState};
+use schism_sim::fault::effect::TargetResolver;
+use schism_sim::fault::message_chaos::MessageChaos;
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::topology::TargetRole;
+use schism_sim::sim::SimulationSpec;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -549,8 +549,8 @@ impl Connectivity {
 mod tests {
     use super::*;
     use crate::run::RunPlan;
-    use crate::scenario::Scenario;
-    use crate::trace::{Event, KeyScope, Role};
+    use schism_scenario::Scenario;
+    use schism_trace::{Event, KeyScope, Role};
     use std::ops::Range;
 
     /// A summary of a connected majority.

@@ -4,10 +4,10 @@
 //! administrator has replaced it. That is no failure of liveness, but it never excuses a failure of safety.
 
 use super::node_events::{start_times, targets};
-use crate::fault::kinds::FaultKind;
-use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
+use schism_sim::fault::kinds::FaultKind;
+use schism_sim::sim::{SimOutput, SimulationSpec};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
 
 /// The loss of data that remains at the end of a run.
 pub(super) struct DataLoss {

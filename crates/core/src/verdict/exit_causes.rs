@@ -2,13 +2,13 @@
 
 use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times, targets};
 use crate::clients::MemberAbsence;
-use crate::executor::process_table::NodeExit;
-use crate::fault::kinds::FaultKind;
-use crate::history::{History, Operation};
 use crate::metrics::fault_spans::fault_spans;
-use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind};
+use schism_check_core::history::{History, Operation};
+use schism_sim::executor::process_table::NodeExit;
+use schism_sim::fault::kinds::FaultKind;
+use schism_sim::sim::{SimOutput, SimulationSpec};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind};
 use std::ops::Range;
 use std::time::Duration;
 

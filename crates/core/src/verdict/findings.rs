@@ -1,13 +1,13 @@
 //! The findings of the checks in this crate, with their wording.
 
 use super::warm_up_trial::Exchanges;
-use crate::check::linearizability::{Witness, WitnessReason};
-use crate::check::{AnyFinding, Finding, Seconds};
-use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin};
-use crate::history::History;
-use crate::host::program_output::wording;
-use crate::trace::HostId;
-use crate::trace::time::DurationExt;
+use schism_check_core::history::History;
+use schism_check_core::linearizability::{Witness, WitnessReason};
+use schism_check_core::{AnyFinding, Finding, Seconds};
+use schism_sim::executor::process_table::{NodeExit, NodePanic, PanicOrigin};
+use schism_sim::host::program_output::wording;
+use schism_trace::HostId;
+use schism_trace::time::DurationExt;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;

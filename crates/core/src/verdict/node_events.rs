@@ -1,10 +1,10 @@
 //! Finds the events of a node that several checks need: its starts, its disk errors, and the faults that target it.
 
-use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::FaultKind;
-use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, HostSet};
+use schism_sim::fault::effect::TargetResolver;
+use schism_sim::fault::kinds::FaultKind;
+use schism_sim::sim::{SimOutput, SimulationSpec};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, HostSet};
 use std::time::Duration;
 
 /// The time after its start within which a process that ends has failed to start.

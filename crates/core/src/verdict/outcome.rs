@@ -4,22 +4,22 @@ use super::inconclusive::required_leader::reported_leaders;
 use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use super::property_table::PropertyTable;
 use super::second_leaders::ConcurrentLeaders;
-use crate::check::leader_tenures::LeaderOverlap;
-use crate::check::{CheckName, Verdict, Violation};
 use crate::clients::attempt_log::AttemptRecord;
-use crate::executor::process_table::NodeExit;
-use crate::fault::kinds::FaultKindId;
-use crate::fault::message_chaos::MessageFault;
-use crate::history::{History, Operation};
-use crate::host::program_inputs::ProgramInputs;
-use crate::host::program_output::ProgramOutput;
 use crate::plan::RunPlan;
-use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
-use crate::scenario::{CoveragePoint, RecordedLeaders, RecordedVerdict, Recording, RunSpec, ScriptedOp};
-use crate::sim::SimulatorKind;
-use crate::trace::digest::Digest;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{HostId, Trace};
+use schism_check_core::history::{History, Operation};
+use schism_check_core::leader_tenures::LeaderOverlap;
+use schism_check_core::{CheckName, Verdict, Violation};
+use schism_scenario::size_limits::MAX_MESSAGE_FAULTS;
+use schism_scenario::{CoveragePoint, RecordedLeaders, RecordedVerdict, Recording, RunSpec, ScriptedOp};
+use schism_sim::executor::process_table::NodeExit;
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::fault::message_chaos::MessageFault;
+use schism_sim::host::program_inputs::ProgramInputs;
+use schism_sim::host::program_output::ProgramOutput;
+use schism_sim::sim::SimulatorKind;
+use schism_trace::digest::Digest;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -466,7 +466,7 @@ impl RunOutcome {
     }
 
     /// Returns `true` if `check` failed.
-    pub fn violates(&self, check: crate::check::CheckName) -> bool {
+    pub fn violates(&self, check: schism_check_core::CheckName) -> bool {
         self.violations.iter().any(|violation| violation.check == check)
     }
 }

@@ -3,14 +3,14 @@
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
 use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times};
-use crate::check::{Certificate, CheckName, Finding, Violation};
 use crate::error::{ErrorClass, RunError};
-use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
-use crate::history::History;
 use crate::metrics::fault_spans::fault_spans;
-use crate::sim::SimOutput;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, HostSet};
+use schism_check_core::history::History;
+use schism_check_core::{Certificate, CheckName, Finding, Violation};
+use schism_sim::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
+use schism_sim::sim::SimOutput;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -237,7 +237,7 @@ fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executor::process_table::ExitReason;
+    use schism_sim::executor::process_table::ExitReason;
 
     #[test]
     fn expected_exits_are_suggested_only_for_an_exit_code() {

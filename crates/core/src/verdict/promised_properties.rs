@@ -5,12 +5,12 @@
 use super::inconclusive::fault_status::FaultResult;
 use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
 use super::property_table::{PropertyStatus, PropertyTable};
-use crate::check::CheckName::{self, *};
-use crate::check::format_seconds;
-use crate::history::Operation;
-use crate::scenario::AckScope;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
-use crate::trace::{EventKind, HostSet, Role};
+use schism_check_core::CheckName::{self, *};
+use schism_check_core::format_seconds;
+use schism_check_core::history::Operation;
+use schism_scenario::AckScope;
+use schism_trace::{EventKind, HostSet, Role};
 
 /// The checks that need the entries of a Raft log.
 const RAFT_LOG_CHECKS: [CheckName; 6] = [

@@ -1,7 +1,7 @@
 //! The table of properties from which the verdict of a run, and every report of it, is derived.
 
 use super::inconclusive::InconclusiveReason;
-use crate::check::{Certificate, CheckName, Verdict, Violation};
+use schism_check_core::{Certificate, CheckName, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,15 +4,15 @@
 //! writing clients could reach a leader but left it alone is therefore inconclusive.
 
 use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
-use crate::check::format_seconds;
-use crate::check::leader_tenures::{self, LeaderPair, LeaderTenure};
 use crate::clients::attempt_log::AttemptRecord;
-use crate::history::Operation;
-use crate::kv::Response;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
-use crate::scenario::AckScope;
-use crate::trace::HostId;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::format_seconds;
+use schism_check_core::history::Operation;
+use schism_check_core::leader_tenures::{self, LeaderPair, LeaderTenure};
+use schism_scenario::AckScope;
+use schism_trace::HostId;
+use schism_trace::kv::Response;
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 //! no operations overlap, so a violation more often lies in the description than in the system.
 
 use super::inconclusive::{InconclusiveReason, UnmetRequirement};
-use crate::check::{Certificate, CheckName, Finding, SearchBudget, Violation, linearizability};
-use crate::history::{History, Operation, OperationStatus};
-use crate::kv::RequestId;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_check_core::{Certificate, CheckName, Finding, SearchBudget, Violation, linearizability};
+use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
 use std::fmt;
 use std::time::Duration;
 

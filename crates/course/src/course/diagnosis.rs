@@ -2,11 +2,11 @@
 
 use super::evidence::{EvidenceSection, JournaledRun};
 use super::limits::Limits;
-use schism_core::check::{Certificate, CheckName, Violation};
+use schism_check_core::{Certificate, CheckName, Violation};
 use schism_core::run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, Role};
 use schism_node_protocol::{EventJournal, abbreviate};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, Role};
 use serde::{Deserialize, Serialize};
 
 /// The reason why a run did not pass. The two timeouts depend on the machine. Every other reason depends only on the
@@ -340,7 +340,7 @@ fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<Stri
 mod tests {
     use super::*;
     use CheckName::*;
-    use schism_core::sim::SimulationError;
+    use schism_sim::sim::SimulationError;
 
     fn find(violations: &[(CheckName, u64)]) -> (Option<CheckName>, Option<CheckName>) {
         let violation = |&(check, second): &(CheckName, u64)| Violation {

@@ -1,10 +1,10 @@
 //! Selects and describes the events and states that show a failure of a program that reports its Raft state.
 
-use schism_core::check::{CheckName, Violation, format_seconds};
+use schism_check_core::{CheckName, Violation, format_seconds};
 use schism_core::run::CompletedRun;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId};
 use schism_node_protocol::{EventJournal, HandledEvent, RaftSummary, abbreviate, abbreviate_fields, describe_event};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

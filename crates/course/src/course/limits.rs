@@ -1,7 +1,7 @@
 //! The limits of a trial on what a program may use in one run. They do not depend on the machine.
 
-use schism_core::trace::time::{DurationExt, ScenarioTime};
-use schism_core::trace::{EventKind, HostId, Role, Trace};
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{EventKind, HostId, Role, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Limits {
 
         let count = usage.amount(resource);
         let unit = resource.unit();
-        let elapsed = schism_core::check::format_seconds(trace.events.last()?.time);
+        let elapsed = schism_check_core::format_seconds(trace.events.last()?.time);
         Some(format!(
             "the run had {count} {unit} after {elapsed}, but the trial allows {limit}"
         ))

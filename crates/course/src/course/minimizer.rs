@@ -2,13 +2,13 @@
 
 use super::diagnosis::Diagnosis;
 use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::run::{CompletedRun, RunError};
 use schism_core::runner::RunSummary;
-use schism_core::scenario::RunSpec;
-use schism_core::scenario::shrink::Failure;
-use schism_core::shrink::{self, ShrinkLimits, ShrinkOracle, TRIAL_CAPTURE, TrialResult, to_trial};
-use schism_core::trace::time::ScenarioTime;
+use schism_core::shrink::{TRIAL_CAPTURE, to_trial};
+use schism_scenario::RunSpec;
+use schism_scenario::shrink::{self, Failure, ShrinkLimits, ShrinkOracle, TrialResult};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 

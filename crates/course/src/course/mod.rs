@@ -24,10 +24,10 @@ pub(crate) mod varied_settings;
 
 use diagnosis::{Diagnosis, FailureReason};
 use limits::Limits;
-use schism_core::check::CheckName;
-use schism_core::rng::seed_range::{SeedError, SeedRange};
-use schism_core::scenario::Scenario;
+use schism_check_core::CheckName;
 use schism_node_protocol::NodeService;
+use schism_scenario::Scenario;
+use schism_trace::rng::seed_range::{SeedError, SeedRange};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -154,7 +154,7 @@ impl Course {
     /// # Errors
     /// Returns an error if the course is invalid. The message includes the line number where available.
     pub(crate) fn parse(text: &str) -> Result<Course, CourseError> {
-        let text = &schism_core::scenario::normalize_line_endings(text);
+        let text = &schism_scenario::normalize_line_endings(text);
         let course: Course = toml::from_str(text).map_err(|error| TomlError::new(text, &error))?;
         if course.version != FORMAT_VERSION {
             return Err(CourseError::UnsupportedVersion(course.version));

@@ -1,6 +1,6 @@
 //! The settings of a program that differ between the seeds of a trial.
 
-use schism_core::scenario::RunSpec;
+use schism_scenario::RunSpec;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
 

@@ -24,7 +24,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::{Resource, Rlimit, getegid, geteuid, getrlimit, setrlimit};
 use rustix::thread::{CapabilitiesSecureBits, set_capabilities_secure_bits};
-use schism_core::disk::linux_namespaces::sandboxed_command;
+use schism_sim::disk::linux_namespaces::sandboxed_command;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;

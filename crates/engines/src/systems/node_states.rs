@@ -1,13 +1,13 @@
 //! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
 //! memory. It can be inspected from outside the node at any time.
 
-use schism_core::host::Host;
-use schism_core::kv::{Key, Value};
-use schism_core::systems::ProcessFuture;
 use schism_core::systems::row_database::{Database, DatabaseOpenError};
 use schism_core::systems::typed_rows::{self, EncodedValue};
-use schism_core::trace::HostId;
 use schism_kv::storage::node_supervisor::{SupervisedNode, supervise};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
 use std::collections::BTreeMap;

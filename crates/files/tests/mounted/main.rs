@@ -1,9 +1,9 @@
 //! Tests of what programs observe on a mounted disk after a power loss. Run with `--include-ignored`.
 #![cfg(target_os = "linux")]
 
-use schism_files::crash_model::CrashModel;
+use schism_disk::crash_model::CrashModel;
+use schism_disk::time::DiskTime;
 use schism_files::mount::{DiskClient, MountedDisk};
-use schism_files::time::DiskTime;
 use std::process::{Command, Output};
 use std::time::Duration;
 

@@ -7,12 +7,11 @@ use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
 use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, ResponseError};
-use schism_core::host::SimStateAccess;
-use schism_core::host::lock;
-use schism_core::kv::Response;
 use schism_core::systems::client_protocol::ClientReply;
 use schism_core::systems::{AttemptResult, OperationAttempt};
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::{SimStateAccess, lock};
+use schism_trace::kv::Response;
+use schism_trace::{HostId, MessageKind};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -246,7 +245,7 @@ impl AttemptOutcome {
                     acknowledged_by: response.responder,
                     term: response.term,
                 },
-                hash: schism_core::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
+                hash: schism_trace::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
             },
             AttemptOutcome::Retry(leader) => {
                 let hint = leader.and_then(|name| cluster.router.node_by_name(&name));
@@ -262,7 +261,7 @@ impl AttemptOutcome {
 mod tests {
     use super::super::lin_kv_workload::LinKvWorkload;
     use super::*;
-    use schism_core::kv::{Key, Op};
+    use schism_trace::kv::{Key, Op};
 
     #[test]
     fn error_codes_are_classified_as_in_maelstrom() {

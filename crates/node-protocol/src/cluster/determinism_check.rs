@@ -4,9 +4,9 @@ use super::abbreviation::abbreviate;
 use super::error::{EnvironmentError, EventExcerpt, NodeError};
 use super::lockstep_process::LockstepChild;
 use super::output_parser::NodeOutput;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::trace::HostId;
-use schism_core::trace::digest::{self, Digest};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::HostId;
+use schism_trace::digest::{self, Digest};
 
 /// The maximum size of a transcript, in bytes. A node whose transcript is larger cannot be fully checked.
 const MAX_TRANSCRIPT_BYTES: usize = 48 << 20;

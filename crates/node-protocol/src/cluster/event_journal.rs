@@ -1,9 +1,9 @@
 //! The events that lockstep nodes have handled, with their output and their state afterwards.
 
-use schism_core::check::CheckName;
-use schism_core::host::{Host, SimStateAccess, lock};
-use schism_core::trace::HostId;
-use schism_core::trace::time::ScenarioTime;
+use schism_check_core::CheckName;
+use schism_sim::host::{Host, SimStateAccess, lock};
+use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};

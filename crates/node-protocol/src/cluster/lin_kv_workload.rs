@@ -1,7 +1,7 @@
 //! Maelstrom's `lin-kv` workload for a linearizable key-value store.
 
 use super::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism_core::kv::{Op, Response};
+use schism_trace::kv::{Op, Response};
 use serde_json::{Value, json};
 
 // Maelstrom's error codes.
@@ -81,7 +81,7 @@ fn parse_failed_comparison(expected: Option<u64>, response: &Value) -> Result<Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::kv::Key;
+    use schism_trace::kv::Key;
 
     const KEY: Key = Key(3);
     const CAS: Op = Op::Cas {

@@ -10,8 +10,8 @@ use super::interruptible_pipe::InterruptiblePipe;
 use super::output_parser::{self, NodeOutput};
 use super::process_group::ProcessGroup;
 use super::stderr_capture::{ProcessExit, StderrCapture};
-use schism_core::host::lock;
-use schism_core::trace::time::DurationExt;
+use schism_sim::host::lock;
+use schism_trace::time::DurationExt;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -91,9 +91,7 @@ impl LockstepChild {
         let started_at = Instant::now();
         let thread_state = watchdog.clone();
         // A service test would otherwise report the thread as one of the service's.
-        schism_core::clock::interpose::without_interposition(|| {
-            thread::spawn(move || run_watchdog(&thread_state, started_at))
-        });
+        schism_interpose::without_interposition(|| thread::spawn(move || run_watchdog(&thread_state, started_at)));
 
         Ok(LockstepChild {
             watchdog,

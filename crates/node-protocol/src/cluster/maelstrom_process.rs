@@ -2,11 +2,11 @@
 
 use super::error::EnvironmentError;
 use super::stderr_capture::{ProcessExit, describe_simulated_exit};
-use schism_core::fault::topology::{SiteSpec, Topology};
-use schism_core::host::Host;
-use schism_core::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
-use schism_core::systems::ProcessFuture;
 use schism_process::{Child, Command, PipeReader, PipeWriter};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::fault::topology::{SiteSpec, Topology};
+use schism_sim::host::Host;
+use schism_sim::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 
 use super::lin_kv_workload::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 use super::output_parser::Envelope;
-use schism_core::rng;
+use schism_trace::rng;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

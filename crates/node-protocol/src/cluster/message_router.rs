@@ -3,13 +3,12 @@
 use super::maelstrom_services::{BuiltinServices, is_service};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
-use schism_core::host::lock;
-use schism_core::host::sim_state::SimState;
-use schism_core::host::{Host, SimStateAccess, current_host};
-use schism_core::kv::{Key, RequestId};
-use schism_core::network::link_model::DeliveryPolicy;
-use schism_core::network::sim_network::{MessageBody, MessageMeta, OutgoingMessage};
-use schism_core::trace::{AttemptId, DropReason, HostId, MessageId, MessageKind};
+use schism_sim::host::sim_state::SimState;
+use schism_sim::host::{Host, SimStateAccess, current_host, lock};
+use schism_sim::network::link_model::DeliveryPolicy;
+use schism_sim::network::sim_network::{MessageBody, MessageMeta, OutgoingMessage};
+use schism_trace::kv::{Key, RequestId};
+use schism_trace::{AttemptId, DropReason, HostId, MessageId, MessageKind};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, VecDeque};
@@ -333,7 +332,7 @@ impl MessageBody for InFlightMessage {
             let event = if is_delivered {
                 meta.deliver_event()
             } else {
-                schism_core::trace::EventKind::Discard {
+                schism_trace::EventKind::Discard {
                     from: meta.from,
                     message: meta.message,
                     class: meta.class,

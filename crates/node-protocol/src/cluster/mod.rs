@@ -50,13 +50,14 @@ use message_router::MessageRouter;
 use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
-use schism_core::host::{Host, SimStateAccess, lock};
-use schism_core::kv::{Op, Response};
 use schism_core::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
-    ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
+    PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::HostId;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, SimStateAccess, lock};
+use schism_trace::HostId;
+use schism_trace::kv::{Op, Response};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

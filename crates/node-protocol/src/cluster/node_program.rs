@@ -1,8 +1,8 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
 use super::{lockstep_process, maelstrom_process};
-use schism_core::kv::{Key, Op};
 use schism_core::run::SystemError;
+use schism_trace::kv::{Key, Op};
 use serde::{Deserialize, Serialize};
 
 /// The service that the nodes implement, which determines the client requests and how the responses are checked. Names

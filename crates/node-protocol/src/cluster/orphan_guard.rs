@@ -9,7 +9,7 @@
 //! kills the remaining groups.
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{ChildStdin, Command, Stdio};

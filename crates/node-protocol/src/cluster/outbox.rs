@@ -5,9 +5,9 @@ use super::error::ProgramError;
 use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::network::sim_network::MessageMeta;
-use schism_core::trace::{HostId, MessageId, MessageKind};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::sim_network::MessageMeta;
+use schism_trace::{HostId, MessageId, MessageKind};
 
 /// The sending side of a node.
 pub(crate) struct Outbox<'a> {

@@ -1,11 +1,11 @@
-//! Converts the Raft state that a program reports into trace events. `schism_core::check::raft::check_reported` relies on
+//! Converts the Raft state that a program reports into trace events. `schism_check_core::raft::check_reported` relies on
 //! their order: term and role come before the log, except in the first report of a process, which starts with the log
 //! that the process recovered.
 
 use super::abbreviation::abbreviate;
 use super::event_journal::{RaftSummary, RejectedChange};
-use schism_core::check::CheckName;
-use schism_core::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+use schism_check_core::CheckName;
+use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -333,7 +333,7 @@ impl TryFrom<Value> for Entry {
         match term {
             Some(term @ 1..) => Ok(Entry {
                 term,
-                hash: schism_core::rng::hash_bytes(0, text.as_bytes()),
+                hash: schism_trace::rng::hash_bytes(0, text.as_bytes()),
             }),
             Some(0) => Err(ReportError::PlaceholderEntry),
             None => Err(ReportError::EntryWithoutTerm { entry: text }),

@@ -2,7 +2,7 @@
 //! refuses or ignores a request would otherwise pass.
 
 use super::workload_trait::RequestExchange;
-use schism_core::kv::Response;
+use schism_trace::kv::Response;
 use std::collections::BTreeMap;
 
 /// Returns a message for each kind of request that was sent but never succeeded. Maelstrom's `stats` checker has the

@@ -4,8 +4,8 @@
 //! The key-value workload is in `lin_kv_workload`. The others are in `crate::workloads`, together with their checkers.
 
 use super::output_parser::describe_json_error;
-use schism_core::kv::{Op, Response};
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::{Op, Response};
 use serde::Deserialize;
 use serde_json::Value;
 

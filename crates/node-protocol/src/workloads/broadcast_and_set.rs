@@ -4,7 +4,7 @@
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism_check::models::{self, SetOp, SetResponse};
-use schism_core::kv::Response;
+use schism_trace::kv::Response;
 use serde_json::{Value, json};
 
 /// A grow-only set workload, parameterized by its message field names.

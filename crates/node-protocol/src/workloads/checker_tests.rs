@@ -1,8 +1,8 @@
 //! Tests of the service checkers on handwritten sequential histories.
 
 use super::*;
-use schism_core::kv::{Key, Op, Response};
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::kv::{Key, Op, Response};
+use schism_trace::time::ScenarioTime;
 use serde_json::json;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism_core::kv::Response;
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

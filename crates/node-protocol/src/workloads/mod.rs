@@ -14,14 +14,14 @@ mod unique_ids;
 use crate::cluster::NodesCluster;
 use crate::cluster::node_program::NodeService;
 use crate::cluster::workload_trait::{NodeWorkload, RequestExchange};
-use schism_core::check::linearizability::verify::CertificateError;
-use schism_core::check::{
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_check_core::linearizability::verify::CertificateError;
+use schism_check_core::{
     Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds,
 };
-use schism_core::history::{History, Operation, OperationStatus};
 use schism_core::run::{ModelCheckResult, ModelChecker};
-use schism_core::trace::HostId;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;

@@ -2,7 +2,7 @@
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism_core::kv::Response;
+use schism_trace::kv::Response;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

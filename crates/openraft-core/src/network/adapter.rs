@@ -6,7 +6,7 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::{NodeIdOf, NodeOf, SnapshotOf};
 use openraft::{OptionalSend, OptionalSync, RaftTypeConfig};
-use schism_core::trace::{HostId, MessageKind};
+use schism_trace::{HostId, MessageKind};
 
 /// The addresses of a system's members, and the encoding of their messages. No encoding may be empty.
 pub trait NetworkAdapter: Clone + OptionalSend + OptionalSync + 'static {

@@ -111,7 +111,7 @@ mod tests {
     use futures_util::FutureExt;
     use openraft::Vote;
     use openraft::type_config::alias::{EntryOf, LogIdOf};
-    use schism_core::host::lock;
+    use schism_sim::host::lock;
     use std::collections::BTreeMap;
     use std::ops::Range;
     use std::sync::Mutex;

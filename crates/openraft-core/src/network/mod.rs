@@ -18,9 +18,9 @@ use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::{NodeIdOf, NodeOf};
 use openraft::{Raft, RaftNetworkFactory, RaftTypeConfig};
 use peer_client::REFUSAL;
-use schism_core::host::Host;
-use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::{HostId, MessageKind};
 use std::time::Duration;
 
 /// The request for a node's ID, which is the only one without a recipient.

@@ -14,9 +14,9 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::{NodeIdOf, SnapshotOf};
 use openraft::{OptionalSend, RaftNetworkV2};
-use schism_core::host::{Host, lock};
-use schism_core::network::rpc_transport::RpcError;
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::{Host, lock};
+use schism_sim::network::rpc_transport::RpcError;
+use schism_trace::{HostId, MessageKind};
 use std::sync::Mutex;
 use std::time::Duration;
 

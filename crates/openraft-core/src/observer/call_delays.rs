@@ -4,8 +4,8 @@
 //! yields, so a call that takes two locks in turn would be atomic. tokio's locks and channels do yield once the task has
 //! used up its budget. The call may then hold the lock, and another call that queues for it gets it next.
 
-use schism_core::host::{Host, SimStateAccess, lock};
-use schism_core::trace::time::{DurationExt, TrueTime};
+use schism_sim::host::{Host, SimStateAccess, lock};
+use schism_trace::time::{DurationExt, TrueTime};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
 //! The entries that a node's log storage must return.
 
 use super::storage_mismatch::StorageMismatch;
-use schism_core::trace::{LogPosition, StorageItem};
+use schism_trace::{LogPosition, StorageItem};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range, RangeBounds};
 
@@ -215,7 +215,7 @@ fn wrong_entry(found: Option<&EntryId>, expected: Option<&EntryId>) -> StorageMi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::trace::HostId;
+    use schism_trace::HostId;
 
     fn at(term: u64, index: u64) -> LogPosition {
         LogPosition {

@@ -2,7 +2,7 @@
 
 use super::expected_log::next_index;
 use super::storage_mismatch::StorageMismatch;
-use schism_core::trace::{LogPosition, StorageItem};
+use schism_trace::{LogPosition, StorageItem};
 use std::collections::BTreeMap;
 
 /// The identity of a membership.
@@ -84,7 +84,7 @@ impl ExpectedState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::trace::HostId;
+    use schism_trace::HostId;
 
     fn at(term: u64, index: u64) -> LogPosition {
         LogPosition {

@@ -1,7 +1,7 @@
 //! The vote that a node's log storage must return.
 
 use super::storage_mismatch::StorageMismatch;
-use schism_core::trace::{HostId, LogPosition, StorageItem};
+use schism_trace::{HostId, LogPosition, StorageItem};
 
 /// A node's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

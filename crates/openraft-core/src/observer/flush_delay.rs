@@ -5,7 +5,7 @@
 
 use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, RaftTypeConfig};
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -3,9 +3,9 @@
 use super::expected_log::EntryId;
 use super::expected_votes::ObservedVote;
 use super::storage_contract::ContractChecker;
-use schism_core::host::{Host, lock};
-use schism_core::kv::RequestId;
-use schism_core::trace::{EventKind, HostSet, KeyScope, LogPosition, Role};
+use schism_sim::host::{Host, lock};
+use schism_trace::kv::RequestId;
+use schism_trace::{EventKind, HostSet, KeyScope, LogPosition, Role};
 use std::sync::{Arc, Mutex};
 
 /// An entry that was passed to the storage.

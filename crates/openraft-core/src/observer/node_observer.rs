@@ -12,9 +12,9 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
 use openraft::{Raft, ServerState};
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::kv::RequestId;
-use schism_core::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::kv::RequestId;
+use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -14,8 +14,8 @@ use openraft::storage::{IOFlushed, LeaderBoundedStreamResult, LogState, RaftLogS
 use openraft::type_config::alias::LogIdOf;
 use openraft::vote::{RaftLeaderId, RaftVote};
 use openraft::{LogIdOptionExt, OptionalSend, RaftLogReader};
-use schism_core::host::Host;
-use schism_core::trace::{EventKind, HostSet, StorageCall};
+use schism_sim::host::Host;
+use schism_trace::{EventKind, HostSet, StorageCall};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Range, RangeBounds, RangeInclusive};

@@ -13,8 +13,8 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
-use schism_core::host::Host;
-use schism_core::trace::{EventKind, LogPosition, StorageCall, StorageItem};
+use schism_sim::host::Host;
+use schism_trace::{EventKind, LogPosition, StorageCall, StorageItem};
 use std::io;
 
 /// A wrapper around a state machine that records calls in the trace. `S` is the snapshot data type.

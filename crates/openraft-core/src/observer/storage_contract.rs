@@ -13,8 +13,8 @@ use super::expected_log::ExpectedLog;
 use super::expected_state::ExpectedState;
 use super::expected_votes::ExpectedVotes;
 use super::storage_mismatch::StorageMismatch;
-use schism_core::host::{Host, lock};
-use schism_core::trace::{EventKind, StorageCall, StorageItem};
+use schism_sim::host::{Host, lock};
+use schism_trace::{EventKind, StorageCall, StorageItem};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The data written to a node's storage, across restarts.

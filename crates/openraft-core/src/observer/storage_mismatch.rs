@@ -1,6 +1,6 @@
 //! The result of a failed comparison with the storage contract.
 
-use schism_core::trace::{LogPosition, StorageItem};
+use schism_trace::{LogPosition, StorageItem};
 
 /// A read that contradicts what was stored. If the positions are equal, the content differs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

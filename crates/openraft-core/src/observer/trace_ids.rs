@@ -8,9 +8,9 @@ use crate::debug_hash::debug_hash;
 use openraft::entry::RaftEntry;
 use openraft::type_config::alias::{CommittedLeaderIdOf, LogIdOf, StoredMembershipOf};
 use openraft::vote::{RaftLeaderId, RaftTerm, RaftVote};
-use schism_core::host::{Host, lock};
-use schism_core::kv::RequestId;
-use schism_core::trace::{HostId, HostSet, LogPosition};
+use schism_sim::host::{Host, lock};
+use schism_trace::kv::RequestId;
+use schism_trace::{HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

@@ -1,9 +1,9 @@
 //! The reasons why the engine refuses a request.
 
 use super::system_names;
-use schism_core::rng::seed_range::SeedError;
 use schism_core::run::RunError;
-use schism_core::scenario::{ScenarioError, built_in_sources};
+use schism_scenario::{ScenarioError, built_in_sources};
+use schism_trace::rng::seed_range::SeedError;
 
 /// An error that the page shows to the user.
 #[derive(Debug, thiserror::Error)]

@@ -15,18 +15,17 @@ pub use run_config::{JsonSeed, MAX_REQUEST_BYTES};
 
 use error::EngineError;
 use run_config::{PlaygroundRunConfig, generate_for_raft};
-use schism_core::compare::UnmetExpectation;
-use schism_core::fault::effect::{FaultEffect, TargetResolver};
-use schism_core::fault::kinds::{FaultCatalogueEntry, FaultKind};
-use schism_core::fault::schedule::Fault;
-use schism_core::fault::topology::Topology;
+use schism_core::compare::{UnmetExpectation, compare_while};
 use schism_core::report::html::render_html_report_with_data;
 use schism_core::report::html::viewer_data::encode_runs;
 use schism_core::report::json_lines;
-use schism_core::run::System;
-use schism_core::run::{RunOptions, RunOutcome, compare_while};
-use schism_core::scenario::{self, RunInput, RunSpec, Scenario, SiteConfig};
-use schism_core::trace::HostId;
+use schism_core::run::{RunOptions, RunOutcome, System};
+use schism_scenario::{RunInput, RunSpec, Scenario, SiteConfig};
+use schism_sim::fault::effect::{FaultEffect, TargetResolver};
+use schism_sim::fault::kinds::{FaultCatalogueEntry, FaultKind};
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::topology::Topology;
+use schism_trace::HostId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -310,7 +309,10 @@ fn catalogue() -> CatalogueResponse {
     CatalogueResponse {
         version: env!("CARGO_PKG_VERSION"),
         target: build_target(),
-        scenarios: scenario::built_in_scenarios().into_iter().map(plan_built_in).collect(),
+        scenarios: schism_scenario::built_in_scenarios()
+            .into_iter()
+            .map(plan_built_in)
+            .collect(),
         systems: system_names(),
         kinds: FaultKind::catalogue(),
     }

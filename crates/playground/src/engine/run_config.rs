@@ -2,16 +2,14 @@
 
 use super::error::EngineError;
 use super::site_edit::replace_sites;
-use schism_core::fault::schedule::Fault;
-use schism_core::fault::timeline::max_flap_transitions;
-use schism_core::kv::{Key, Op};
-use schism_core::rng::seed_range::{SeedError, parse_seed};
 use schism_core::run::{System, generate};
-use schism_core::scenario::{
-    self, Recording, Requirements, RunInput, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig,
-};
-use schism_core::trace::HostId;
 use schism_kv::RAFT;
+use schism_scenario::{Recording, Requirements, RunInput, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig};
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::timeline::max_flap_transitions;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op};
+use schism_trace::rng::seed_range::{SeedError, parse_seed};
 use serde::Deserialize;
 
 /// Limits per request, chosen so that a browser tab or a teacher's laptop finishes a run in seconds.
@@ -141,7 +139,7 @@ impl PlaygroundRunConfig {
     fn unedited_input(&self) -> Result<RunInput, EngineError> {
         match (&self.scenario, &self.toml) {
             // Accept only names: a path would let a browser read local files.
-            (Some(name), None) => match scenario::find_built_in(name) {
+            (Some(name), None) => match schism_scenario::find_built_in(name) {
                 Some(scenario) => Ok(scenario.into()),
                 None => Err(EngineError::UnknownScenario { name: name.clone() }),
             },

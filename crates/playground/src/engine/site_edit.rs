@@ -1,7 +1,7 @@
 //! Replaces the sites of a run. Clients are numbered across sites, so their names and operations are renumbered to stay
 //! at the same site.
 
-use schism_core::scenario::{RunSettings, SiteConfig};
+use schism_scenario::{RunSettings, SiteConfig};
 use std::ops::Range;
 
 /// The numbers of each site's clients, before and after an edit.

@@ -1,8 +1,8 @@
 //! The outcome of each purchase and the final owner of each seat.
 
-use schism_core::history::{Operation, OperationStatus};
-use schism_core::kv::{Op, Response};
+use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::run::CompletedRun;
+use schism_trace::kv::{Op, Response};
 use std::collections::BTreeMap;
 
 /// The outcome of a purchase, as seen by the customer.

@@ -12,7 +12,6 @@ use crate::ProcessError;
 use nix::libc::{SIGCONT, SIGSTOP};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use schism_sim::clock::interpose;
 use schism_sim::host::lock;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -90,7 +89,7 @@ pub(super) fn watch<T>(
 fn start() -> Arc<Mutex<Activity>> {
     let activity = Arc::default();
     let watched = Arc::downgrade(&activity);
-    interpose::without_interposition(|| std::thread::spawn(move || poll(&watched)));
+    schism_interpose::without_interposition(|| std::thread::spawn(move || poll(&watched)));
     activity
 }
 

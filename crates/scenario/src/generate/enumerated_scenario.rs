@@ -3,9 +3,10 @@
 use super::materialize::materialize;
 use crate::size_limits::MAX_FAULTS;
 use crate::{
-    ClientBehaviour, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScheduleBound,
-    SiteConfig, SystemProfile,
+    ClientBehaviour, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, SiteConfig,
+    SystemProfile,
 };
+use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::fault::pattern::PatternSchedule;
 

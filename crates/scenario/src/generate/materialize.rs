@@ -1,7 +1,8 @@
 //! Generates the faults and operations for a cluster whose size and timing are fixed.
 
 use crate::size_limits::MAX_FAULTS;
-use crate::{Nemesis, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, client_script};
+use crate::{Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, client_script};
+use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::pattern::PatternSchedule;
 use schism_sim::fault::schedule::Fault;
 

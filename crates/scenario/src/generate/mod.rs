@@ -21,8 +21,9 @@ pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_profile::SystemProfile;
 
-use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScheduleBound};
+use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError};
 use materialize::materialize;
+use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;

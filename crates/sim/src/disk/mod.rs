@@ -8,5 +8,3 @@ pub mod block_device;
 pub mod data_dir;
 pub mod linux_namespaces;
 pub mod sim_disk;
-
-pub use schism_disk::crash_model::CrashModel;

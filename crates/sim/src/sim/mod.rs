@@ -39,7 +39,6 @@ pub use simulation_error::SimulationError;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
 pub use workload::SimWorkload;
 
-use crate::clock::interpose;
 use crate::context::event_recorder::EventRecorder;
 use crate::host::Host;
 use crate::host::run_local::RunLocals;
@@ -101,7 +100,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     };
 
     let controller = RunController::new(spec, sim_state.clone(), hosts.clone(), workload.clone());
-    let result = interpose::with_coarse_clock(|| match simulator {
+    let result = schism_interpose::with_coarse_clock(|| match simulator {
         _ if workload.needs_runtime_per_host() => {
             per_host_runtime::run(spec, &hosts, workload, controller, &before_step)
         }
@@ -129,16 +128,16 @@ fn select_simulator(spec: &SimulationSpec, workload: &impl SimWorkload) -> Optio
 }
 
 /// Starts interposition if nothing else seeds tokio. The returned guard must be kept until the run ends.
-fn ensure_tokio_is_seeded(seed: u64) -> Result<Option<interpose::InterposeGuard>, SimulationError> {
+fn ensure_tokio_is_seeded(seed: u64) -> Result<Option<schism_interpose::InterposeGuard>, SimulationError> {
     // Without `tokio_unstable`, only interposition can seed tokio. The harness enables it earlier, before it creates
     // the service.
-    let is_seeded = cfg!(tokio_unstable) || interpose::is_simulated();
+    let is_seeded = cfg!(tokio_unstable) || schism_interpose::is_simulated();
     if is_seeded {
         return Ok(None);
     }
 
-    let guard = interpose::start_interposition(seed);
-    if !interpose::is_simulated() {
+    let guard = schism_interpose::start_interposition(seed);
+    if !schism_interpose::is_simulated() {
         return Err(SimulationError::NotDeterministic);
     }
     Ok(guard)

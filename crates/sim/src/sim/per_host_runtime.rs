@@ -10,14 +10,12 @@ use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::turmoil_simulator::TurmoilNetwork;
 use super::workload::SimWorkload;
-use crate::clock::interpose;
 use crate::executor::{output_attribution, panic_capture};
 use crate::host::sim_state::SimState;
 use crate::host::{Host, SimStateAccess};
 use rand::Rng;
-use schism_trace::HostId;
-use schism_trace::rng;
 use schism_trace::time::TrueTime;
+use schism_trace::{HostId, rng};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -130,7 +128,7 @@ impl PerHostExecutor<'_> {
             recorder.set_running_host(HostId::WORLD);
             // The host's clock may be behind the true time, which makes the offset negative.
             let clock_offset_ns = host.wall_time_at(now).as_nanos().wrapping_sub(now.as_nanos()) as i64;
-            interpose::set_simulated_time(now.since_start(), clock_offset_ns);
+            schism_interpose::set_simulated_time(now.since_start(), clock_offset_ns);
             host.begin_step(now);
             recorder.set_running_host(host.id());
 
@@ -144,7 +142,7 @@ impl PerHostExecutor<'_> {
         }
 
         // The simulator itself runs without a clock offset.
-        interpose::set_simulated_time(now.since_start(), 0);
+        schism_interpose::set_simulated_time(now.since_start(), 0);
         recorder.set_running_host(HostId::WORLD);
         self.now += self.tick;
     }
@@ -162,7 +160,7 @@ impl ProcessControl for PerHostExecutor<'_> {
     }
 
     fn start(&mut self, id: HostId) {
-        interpose::set_simulated_time(self.now.since_start(), 0);
+        schism_interpose::set_simulated_time(self.now.since_start(), 0);
         if let Some(isolated) = self.hosts.get_mut(&id) {
             isolated.runtime = Some((isolated.start)());
         }

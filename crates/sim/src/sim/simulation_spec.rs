@@ -1,10 +1,10 @@
 //! The specification of a simulation, as plain data.
 
-use crate::disk::CrashModel;
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::{FaultSchedule, MessageChaos};
+use schism_disk::crash_model::CrashModel;
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};

@@ -14,7 +14,6 @@ use super::run_controller::RunController;
 use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
-use crate::clock::interpose;
 use crate::host::{Host, SimStateAccess};
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, TrueTime};
@@ -96,7 +95,7 @@ impl<'a> TurmoilNetwork<'a> {
 
         if sim_state.network().links.has_external_frames() {
             // No code of a process runs here, and tokio reads the simulated clock far more slowly than the real one.
-            interpose::without_interposition(|| self.0.step())?;
+            schism_interpose::without_interposition(|| self.0.step())?;
         }
         Ok(())
     }

@@ -7,8 +7,8 @@ use super::{
     leader_or_follower, parse_written_value,
 };
 use futures_util::FutureExt;
-use schism_core::kv::{Op, Response, Value};
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::{Op, Response, Value};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;

@@ -10,11 +10,11 @@ use super::{
 use crate::http_spec::{HttpSpec, RequestTemplate, ResponseMeaning, with_operation};
 use hyper::header::LOCATION;
 use hyper::{Request, Uri};
-use schism_core::kv::{Key, Op, Response, Value};
-use schism_core::scenario::HostSettings;
-use schism_core::trace::HostId;
 use schism_harness::{ClusterLayout, PlaceholderDefinitions};
 use schism_process::{DATA_DIR, Placeholders};
+use schism_scenario::HostSettings;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op, Response, Value};
 use serde_json::Value as Json;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use schism_core::trace::HostId;
+use schism_trace::HostId;
 use std::io;
 
 pub(crate) type Connection = SendRequest<Full<Bytes>>;

@@ -6,14 +6,14 @@
 //! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
 use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
-use schism_core::check::linearizability::verify::CertificateError;
-use schism_core::check::{CheckName, SearchBudget};
-use schism_core::history::History;
-use schism_core::host::sim_state::SimState;
-use schism_core::host::{Host, SimStateAccess};
-use schism_core::kv::Response;
+use schism_check_core::history::History;
+use schism_check_core::linearizability::verify::CertificateError;
+use schism_check_core::{CheckName, SearchBudget};
 use schism_core::run::{ModelCheckResult, ModelChecker};
-use schism_core::trace::{EventKind, HostId};
+use schism_sim::host::sim_state::SimState;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_trace::kv::Response;
+use schism_trace::{EventKind, HostId};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;

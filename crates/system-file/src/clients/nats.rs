@@ -14,8 +14,8 @@ use crate::spec::NatsConfig;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::FutureExt;
-use schism_core::kv::{Op, Response, Value};
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::{Op, Response, Value};
 use serde_json::{Value as Json, json};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -360,7 +360,7 @@ fn publish_command(subject: &str, reply_to: &str, headers: &str, body: &str) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::kv::Key;
+    use schism_trace::kv::Key;
     use std::time::Duration;
 
     /// Performs a compare-and-set from 1 to 2 against a server that sends `replies` to the requests of those numbers.

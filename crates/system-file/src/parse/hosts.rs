@@ -1,10 +1,9 @@
 //! Reads and validates the fields that describe the hosts: `stateless_nodes`, `hostnames` and `date`.
 
 use super::{Checked, Fields, MAX_NODES, Parser, elements, field};
-use schism_core::clock::interpose;
-use schism_core::scenario::{HostSettings, Hostnames, StartDate, Timestamp};
-use schism_core::trace::HostId;
 use schism_harness::{NodeGroup, NodeSelection};
+use schism_scenario::{HostSettings, Hostnames, StartDate, Timestamp};
+use schism_trace::HostId;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,7 +17,7 @@ static NOW: LazyLock<Timestamp> = LazyLock::new(|| {
     const MARGIN_SECS: u64 = 60;
     const HOUR_SECS: u64 = 3600;
 
-    let present = interpose::without_interposition(|| UNIX_EPOCH.elapsed()).unwrap_or_default();
+    let present = schism_interpose::without_interposition(|| UNIX_EPOCH.elapsed()).unwrap_or_default();
     let rounded_secs = (present.as_secs() + MARGIN_SECS).next_multiple_of(HOUR_SECS);
     Timestamp {
         since_epoch: Duration::from_secs(rounded_secs),

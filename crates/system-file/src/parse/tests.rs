@@ -1,5 +1,5 @@
 use super::*;
-use schism_core::scenario::built_in_scenarios;
+use schism_scenario::built_in_scenarios;
 
 const SYSTEM_FILE: &str = r#"version = 1
 initial_leader = "smallest_site"

@@ -1,11 +1,11 @@
 //! Who led which keys in a run, and which writes reached them. Times are in milliseconds.
 
 use crate::scenarios::Draft;
-use schism_core::history::{Operation, OperationStatus};
-use schism_core::kv::{Op, Response};
+use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::run::CompletedRun;
 use schism_core::systems::client_protocol::ClientReply;
-use schism_core::trace::{EventKind, KeyScope, Role};
+use schism_trace::kv::{Op, Response};
+use schism_trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -1,9 +1,9 @@
 //! What the history of one key shows. Every write has a value of its own, and there are no deletes.
 
 use crate::leaders::is_confirmed_write;
-use schism_core::history::{Operation, OperationStatus};
-use schism_core::kv::{Op, Response};
-use schism_core::trace::time::ScenarioTime;
+use schism_check_core::history::{Operation, OperationStatus};
+use schism_trace::kv::{Op, Response};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 
 /// The operations on one key that have taken effect.

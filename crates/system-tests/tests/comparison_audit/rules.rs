@@ -4,12 +4,12 @@ use crate::leaders::{Ack, Leader, LeaderPair, Leadership, is_confirmed_write, re
 use crate::output::{Output, Row, named_nodes, times_ms};
 use crate::registers::Register;
 use crate::scenarios::{DEADLINE_MS, Draft, Purpose, TIMEOUT_MS, site_name};
-use schism_core::history::Operation;
-use schism_core::kv::{Key, Response};
+use schism_check_core::history::Operation;
 use schism_core::run::CompletedRun;
 use schism_core::systems::client_protocol::ClientReply;
-use schism_core::trace::EventKind;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::EventKind;
+use schism_trace::kv::{Key, Response};
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

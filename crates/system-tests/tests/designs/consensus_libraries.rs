@@ -1,13 +1,13 @@
 //! End-to-end tests of the store on each consensus library.
 
 use crate::runs::{assert_passes, new_role, run_seed};
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::run::{CompletedRun, RunOptions, System, run};
-use schism_core::scenario::{CoveragePoint, Scenario, load};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_engines::systems;
 use schism_kv::RAFT;
+use schism_scenario::{CoveragePoint, Scenario, load};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeMap;
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {

@@ -1,13 +1,13 @@
 //! Tests that a third-party database on a simulated disk keeps the right data after a crash or power loss.
 
 use redb::{BackendError, Database, ReadableTable, StorageBackend, TableDefinition};
-use schism_core::disk::block_device::BlockDevice;
-use schism_core::disk::sim_disk::DiskFile;
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::host::Host;
 use schism_core::run::RunPlan;
-use schism_core::scenario::Scenario;
-use schism_core::sim::simulate;
+use schism_scenario::Scenario;
+use schism_sim::disk::block_device::BlockDevice;
+use schism_sim::disk::sim_disk::DiskFile;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_sim::sim::simulate;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 

@@ -2,11 +2,11 @@
 
 use crate::runs::{assert_passes, new_role, run_seed};
 use schism_core::run::{CompletedRun, System};
-use schism_core::scenario::{Scenario, load};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_engines::systems::RAFT_RS;
 use schism_kv::RAFT;
+use schism_scenario::{Scenario, load};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, MessageKind, Role};
 use std::time::Duration;
 
 /// A cluster that is idle until its leader crashes at 4 s. A follower's timeout is 1800 to 2400 ms.

@@ -1,14 +1,14 @@
 //! Tests that injected bugs are detected within a few seeds and that the correct systems pass the same seeds.
 
 use crate::runs::{assert_passes, run_seed};
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::{Crash, DiskErrors};
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::{RunOptions, Verdict, execute, generate};
-use schism_core::scenario::{load, load_input};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{RunOptions, execute, generate};
 use schism_engines::systems::injected_bugs::Bug;
 use schism_kv::RAFT;
+use schism_scenario::{load, load_input};
+use schism_sim::fault::kinds::{Crash, DiskErrors};
+use schism_sim::fault::schedule::{Fault, Target};
+use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 
 /// The scenario used by `benches/injected-bugs`.
 const SCENARIO: &str = "every-fault";

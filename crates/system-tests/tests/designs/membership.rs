@@ -1,12 +1,12 @@
 //! Tests of raft-rs with replaced machines and learners.
 
 use crate::runs::{assert_passes, run_seed};
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::Membership;
+use schism_check_core::CheckName;
 use schism_core::run::CompletedRun;
-use schism_core::scenario::{Scenario, load};
-use schism_core::trace::{EventKind, HostId};
 use schism_engines::systems::RAFT_RS;
+use schism_scenario::{Scenario, load};
+use schism_sim::fault::kinds::Membership;
+use schism_trace::{EventKind, HostId};
 
 /// Returns a scenario whose faults remove n1 to n3 at 3 s, partition them, and wipe their disks, in this order.
 fn retired_site() -> Scenario {

@@ -1,15 +1,15 @@
 //! Tests of the guarantees of each replication policy.
 
 use crate::runs::{assert_clean, new_role, run_cluster, use_short_nemesis};
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
-use schism_core::fault::schedule::{Fault, MessageChaos};
-use schism_core::rng::seed_range::SeedRange;
+use schism_check_core::CheckName;
 use schism_core::run::CompletedRun;
-use schism_core::scenario::{Scenario, load};
 use schism_core::systems::Deployment;
-use schism_core::trace::{EventKind, Role};
 use schism_engines::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism_scenario::{Scenario, load};
+use schism_sim::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
+use schism_sim::fault::schedule::{Fault, MessageChaos};
+use schism_trace::rng::seed_range::SeedRange;
+use schism_trace::{EventKind, Role};
 
 /// Returns an eight-second scenario with two sites and no faults.
 fn fault_free_scenario() -> Scenario {

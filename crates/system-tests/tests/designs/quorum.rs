@@ -1,16 +1,16 @@
 //! Tests of the guarantees and limits of overlapping quorums.
 
 use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_nemesis};
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::{FaultKindId, Isolate};
-use schism_core::fault::schedule::Fault;
-use schism_core::fault::topology::TargetRole;
-use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::{CompletedRun, RunOptions, UnmetRequirement, Verdict, execute};
-use schism_core::scenario::{Scenario, load};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{CompletedRun, RunOptions, UnmetRequirement, execute};
 use schism_core::systems::Deployment;
 use schism_engines::systems::QUORUM;
 use schism_engines::systems::quorum::{QuorumCluster, QuorumRules};
+use schism_scenario::{Scenario, load};
+use schism_sim::fault::kinds::{FaultKindId, Isolate};
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::topology::TargetRole;
+use schism_trace::rng::seed_range::SeedRange;
 
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run_seed(scenario, QUORUM, seed);

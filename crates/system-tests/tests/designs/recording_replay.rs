@@ -1,7 +1,7 @@
 //! Tests that the stored recordings of injected bugs still replay with the same verdict.
 
 use schism_core::run::{RunOptions, execute};
-use schism_core::scenario::load_recording;
+use schism_scenario::load_recording;
 
 #[test]
 fn recordings_replay_with_recorded_verdict() {

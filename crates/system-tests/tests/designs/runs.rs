@@ -1,11 +1,12 @@
 //! Starts the runs of these tests, and asserts their verdicts.
 
-use schism_core::fault::kinds::FaultKindId;
-use schism_core::fault::nemesis::Nemesis;
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, RunTarget, System, Verdict, execute_target, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::Verdict;
+use schism_core::run::{CompletedRun, RunOptions, RunOutcome, RunTarget, System, execute_target, run};
 use schism_core::systems::Cluster;
-use schism_core::trace::{EventKind, Role};
+use schism_scenario::Scenario;
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::fault::nemesis::Nemesis;
+use schism_trace::{EventKind, Role};
 use std::sync::Arc;
 
 pub(crate) fn run_seed(scenario: &Scenario, system: System, seed: u64) -> CompletedRun {

@@ -10,7 +10,7 @@ use schism_classroom::lessons::{LessonFile, VariantComparison, VariantRun, built
 /// Returns runs with the given measurement for each prediction, without simulating them.
 fn fake_runs(file: &LessonFile, measure: fn(&Prediction) -> f64) -> VariantComparison {
     let seed = 0;
-    let digest = schism_core::trace::digest::compute("");
+    let digest = schism_trace::digest::compute("");
     let predictions = file.model.predict();
 
     let mut runs = Vec::new();

@@ -4,7 +4,7 @@ use crate::shared_value::SharedValue;
 use Step::{Flush, Write};
 use schism_classroom::lessons::page_load::packetized_stream::PacketizedStream;
 use schism_classroom::lessons::simulation_helpers::{SimulationBuilder, Timing};
-use schism_core::host::Host;
+use schism_sim::host::Host;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

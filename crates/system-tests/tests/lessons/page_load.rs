@@ -3,8 +3,8 @@
 use crate::shared_value::SharedValue;
 use schism_classroom::lessons::page_load::{Browser, HttpVersion, PageConfig, ResourceTiming, serve};
 use schism_classroom::lessons::simulation_helpers::{SimulationBuilder, Timing};
-use schism_core::host::Host;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

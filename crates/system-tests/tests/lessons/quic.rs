@@ -6,10 +6,10 @@ use hyper::{Request, Response};
 use schism_classroom::lessons::quic::{bind_server, connect};
 use schism_classroom::lessons::simulation_helpers::{SimulationBuilder, Timing, host_id};
 use schism_classroom::lessons::tls;
-use schism_core::fault::kinds::Messages;
-use schism_core::fault::schedule::{Fault, MessageChaos};
-use schism_core::host::Host;
-use schism_core::trace::digest::Digest;
+use schism_sim::fault::kinds::Messages;
+use schism_sim::fault::schedule::{Fault, MessageChaos};
+use schism_sim::host::Host;
+use schism_trace::digest::Digest;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! A value that the hosts of a test share with the test.
 
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::sync::{Arc, Mutex};
 
 #[derive(Clone)]

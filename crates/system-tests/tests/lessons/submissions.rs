@@ -2,7 +2,7 @@
 
 use schism_classroom::lessons::find_lesson;
 use schism_classroom::report::student_submission::Submission;
-use schism_core::trace::digest;
+use schism_trace::digest;
 
 #[test]
 fn checksum_covers_every_field() {

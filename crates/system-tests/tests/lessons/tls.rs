@@ -6,9 +6,9 @@ use schism_classroom::lessons::simulation_helpers::{SimulationBuilder, Timing};
 use schism_classroom::lessons::tls::{
     HandshakeTraffic, TappedStream, TicketKey, accept, resuming_client_config, send, server_config, server_name,
 };
-use schism_core::host::Host;
-use schism_core::network::stream::Stream;
-use schism_core::trace::digest::Digest;
+use schism_sim::host::Host;
+use schism_sim::network::stream::Stream;
+use schism_trace::digest::Digest;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;

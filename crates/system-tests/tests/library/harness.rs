@@ -13,14 +13,14 @@ mod unsupported_code;
 
 use schism::host::Host;
 use schism::net::Stream;
-use schism_core::kv::{Command, Op, Response};
+use schism_check::models::KeyValue;
 use schism_core::run::{CompletedRun, RunOptions, execute_target};
-use schism_core::scenario::Scenario;
-use schism_core::trace::EventKind;
-use schism_harness::{
-    CallRequest, CallResult, KeyValue, Service, SystemUnderTest, TestLocation, TestSettings, run_target_for_service,
-};
+use schism_core::systems::SystemUnderTest;
+use schism_harness::{CallRequest, CallResult, Service, TestLocation, TestSettings, run_target_for_service};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_scenario::Scenario;
+use schism_trace::EventKind;
+use schism_trace::kv::{Command, Op, Response};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::{Command as Process, Output};
 use std::rc::Rc;

@@ -4,21 +4,22 @@
 use crate::harness::spawn_drop_recorders;
 use schism::host::Host;
 use schism_core::clients::ClusterSimulation;
-use schism_core::kv::{Command, Key, Value};
-use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::run::RunPlan;
 use schism_core::runner::determinism;
-use schism_core::scenario::Scenario;
-use schism_core::sim::simulate;
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_core::systems::{
-    Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    SystemCapabilities, SystemProperties, SystemUnderTest,
+    Cluster, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities,
+    SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::digest::{Digest, DigestHasher};
-use schism_core::trace::{EventKind, HostId, MessageKind, Trace};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_scenario::Scenario;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_sim::sim::simulate;
+use schism_trace::digest::{Digest, DigestHasher};
+use schism_trace::kv::{Command, Key, Value};
 use schism_trace::time::DurationExt;
+use schism_trace::{EventKind, HostId, MessageKind, Trace};
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;
 use std::pin::Pin;

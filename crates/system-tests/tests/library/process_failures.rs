@@ -3,12 +3,12 @@
 use crate::harness::run_service;
 use schism::host::BlockDevice;
 use schism::prelude::*;
-use schism_core::check::CheckName;
-use schism_core::kv::Command;
+use schism_check_core::CheckName;
 use schism_core::run::CompletedRun;
-use schism_core::scenario::Scenario;
-use schism_core::trace::EventKind;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_scenario::Scenario;
+use schism_trace::EventKind;
+use schism_trace::kv::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -27,10 +27,10 @@ mod simulated {
 
     use schism::host::Host;
     use schism::net;
-    use schism_core::executor::host_task::ProcessFuture;
     use schism_core::run::RunPlan;
-    use schism_core::scenario::Scenario;
-    use schism_core::sim::simulate;
+    use schism_scenario::Scenario;
+    use schism_sim::executor::host_task::ProcessFuture;
+    use schism_sim::sim::simulate;
     use std::cell::Cell;
     use std::rc::Rc;
     use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use schism::host::Host;
 use schism::time::TrueTime;
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::host::event_recorder::EventRecorder;
 use schism_core::run::RunPlan;
-use schism_core::scenario::Scenario;
-use schism_core::sim::{SimWorkload, SimulationSpec, simulate};
-use schism_core::trace::{EventKind, HostId, MessageKind};
+use schism_scenario::Scenario;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::sim::{SimWorkload, SimulationSpec, simulate};
+use schism_trace::{EventKind, HostId, MessageKind};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};

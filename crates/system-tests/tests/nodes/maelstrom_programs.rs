@@ -1,10 +1,10 @@
 //! Tests of unmodified Maelstrom programs, which run as simulated processes.
 
 use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
-use schism_core::check::CheckName;
-use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
-use schism_core::trace::{EventKind, HostId};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{CompletedRun, RunOptions, run};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
+use schism_trace::{EventKind, HostId};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;

@@ -8,12 +8,11 @@ mod raft_reports;
 mod test_attribute;
 mod untested_requests;
 
-use schism_core::check::CheckName;
-use schism_core::run::System;
-use schism_core::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
 use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
+use schism_scenario::Scenario;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;

@@ -2,10 +2,9 @@
 //! request, and compacts all but the last of every four entries.
 
 use super::{ONE_SECOND, example_path, run_program, write_python_program};
-use schism_core::check::CheckName;
-use schism_core::run::Verdict;
-use schism_core::trace::EventKind;
+use schism_check_core::{CheckName, Verdict};
 use schism_node_protocol::NodeService;
+use schism_trace::EventKind;
 use std::process::Command;
 use tempfile::TempDir;
 

@@ -1,10 +1,10 @@
 //! Tests that a node cannot pass by refusing or ignoring requests, and that it need not use its links to pass.
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
-use schism_core::check::CheckName;
+use schism_check_core::{CheckName, Verdict};
 use schism_core::compare::compare_runs;
 use schism_core::report::violation_text::describe_system_difference;
-use schism_core::run::{CompletedRun, Verdict};
+use schism_core::run::CompletedRun;
 use schism_node_protocol::NodeService;
 
 fn run_code(scenario: &str, service: NodeService, code: &str) -> CompletedRun {

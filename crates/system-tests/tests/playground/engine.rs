@@ -2,11 +2,12 @@
 
 use crate::ENGINE;
 use crate::requests::{error_message, send};
-use schism_core::fault::kinds::FaultKind;
-use schism_core::run::{RunOptions, compare, generate};
-use schism_core::scenario::{self, Recording, RunInput, Scenario};
+use schism_core::compare::compare;
+use schism_core::run::{RunOptions, generate};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::engine::EngineRequest;
+use schism_scenario::{Recording, RunInput, Scenario};
+use schism_sim::fault::kinds::FaultKind;
 use schism_viewer::event_format::first_difference;
 use serde_json::{Value, json};
 
@@ -47,7 +48,7 @@ fn catalogue_lists_every_scenario_with_its_faults() {
     assert_eq!(catalogue["kind"], "catalogue");
 
     let scenarios = catalogue["scenarios"].as_array().unwrap();
-    assert_eq!(scenarios.len(), scenario::built_in_sources().len());
+    assert_eq!(scenarios.len(), schism_scenario::built_in_sources().len());
     assert_eq!(scenarios[0]["faults"][0]["fault"], "partition");
     assert!(
         scenarios[0]["faults"][0]["description"]
@@ -199,7 +200,7 @@ fn cancelled_run_stops_at_next_step() {
 
 #[test]
 fn builtin_scenarios_are_within_limits() {
-    for (name, text) in scenario::built_in_sources() {
+    for (name, text) in schism_scenario::built_in_sources() {
         for config in [json!({"scenario": name, "seed": 1}), json!({"toml": text, "seed": 1})] {
             let plan = send(&json!({"request": "plan", "config": config}));
             assert_eq!(plan["kind"], "plan", "{name}: {plan}");
@@ -274,7 +275,7 @@ fn added_write_forks_the_run_at_its_time() {
 
     let response = run(fork);
     let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
-    let scenario = scenario::load("raft-basics").unwrap();
+    let scenario = schism_scenario::load("raft-basics").unwrap();
     assert_eq!(saved.spec.script.len(), scenario.workload.script.len() + 2);
 }
 
@@ -302,7 +303,7 @@ fn with_setting(toml: &str, table_header: &str, line: &str) -> String {
 #[test]
 fn oversized_scenarios_are_rejected() {
     let plan_error = |config: Value| error_message(json!({"request": "plan", "config": config}));
-    let (_, split_brain) = scenario::built_in_sources()[0];
+    let (_, split_brain) = schism_scenario::built_in_sources()[0];
 
     // Prefix the duration with the digit 9.
     let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);

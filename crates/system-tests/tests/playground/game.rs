@@ -1,19 +1,19 @@
 //! Tests of the statements that the game's pages make about a round.
 
+use schism_check_core::history::Operation;
 use schism_core::clients::InteractiveCustomers;
-use schism_core::history::Operation;
-use schism_core::host::sim_state::SimState;
-use schism_core::kv::Key;
 use schism_core::run::{RunHooks, RunOptions, execute_with_hooks, generate, run};
-use schism_core::scenario::find_built_in;
-use schism_core::trace::Role;
-use schism_core::trace::time::ScenarioTime;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::game::players::{EAST, WEST};
 use schism_playground::game::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};
 use schism_playground::game::round_runner::{RoundDriver, open_sale};
 use schism_playground::game::sale_round::{BreakableComponent, Round};
 use schism_playground::game::{GameState, Store};
+use schism_scenario::find_built_in;
+use schism_sim::host::sim_state::SimState;
+use schism_trace::Role;
+use schism_trace::kv::Key;
+use schism_trace::time::ScenarioTime;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

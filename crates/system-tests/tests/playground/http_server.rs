@@ -66,7 +66,7 @@ async fn status(mut stream: TcpStream) -> u16 {
 
 /// Returns a request that takes minutes to run.
 fn long_run_request() -> Value {
-    let (_, text) = schism_core::scenario::built_in_sources()
+    let (_, text) = schism_scenario::built_in_sources()
         .iter()
         .find(|(name, _)| *name == "chaos")
         .unwrap();

@@ -1,7 +1,7 @@
 //! Faults apply to programs, on both executors.
 
 use crate::simulation::{Run, python};
-use schism_sim::disk::CrashModel;
+use schism_disk::crash_model::CrashModel;
 
 /// Returns the run of a function of `faults.py`. The fault, a list of JSON fields, lasts from 1 s to 2 s.
 fn run(function: &str, nodes: u16, fault: &str) -> Run {

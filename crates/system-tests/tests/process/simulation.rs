@@ -1,8 +1,7 @@
 //! Builds the test programs and runs them.
 
+use schism_disk::crash_model::CrashModel;
 use schism_process::Command;
-use schism_sim::clock::interpose;
-use schism_sim::disk::CrashModel;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_sim::fault::topology::{SiteSpec, Topology};
@@ -179,7 +178,7 @@ impl Run {
         });
 
         let _interposition = if self.has_runtime_per_host {
-            Some(interpose::start_interposition(self.seed).unwrap())
+            Some(schism_interpose::start_interposition(self.seed).unwrap())
         } else {
             None
         };
@@ -213,7 +212,7 @@ impl SimWorkload for Workload {
             if run.has_simulated_disk {
                 host.sim_state().expect_disk_faults();
             }
-            let start_time = interpose::simulated_start_time().as_secs_f64().to_string();
+            let start_time = schism_interpose::simulated_start_time().as_secs_f64().to_string();
             let mut child = run.command.env("START_TIME", start_time).spawn(&host);
             // Every node runs the program, but only the output and the exit of n1 are observed.
             if host.name() != "n1" {

@@ -44,7 +44,7 @@ impl ClientHosts for SingleServer {
 
 fn etcd_client(address: &str) -> Rc<dyn StoreClient> {
     let spec = SystemSpec::load("etcd").unwrap();
-    let scenario = schism_core::scenario::load("split-brain").unwrap();
+    let scenario = schism_scenario::load("split-brain").unwrap();
     let layout = ClusterLayout::new(&scenario.settings);
     StoreClients::new(&spec, &layout, Rc::new(SingleServer(address.to_owned()))).store
 }

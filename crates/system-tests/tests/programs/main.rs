@@ -9,7 +9,7 @@ mod etcd;
 mod wall_clock;
 
 use schism::prelude::*;
-use schism_core::host::lock;
+use schism_sim::host::lock;
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

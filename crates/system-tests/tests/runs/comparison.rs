@@ -1,15 +1,13 @@
 //! Tests of comparisons, and of the expectations of a scenario.
 
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run, scenario};
-use schism_core::check::CheckName;
-use schism_core::check::{Certificate, Violation};
-use schism_core::compare::{CompletionStatus, compare_runs, unmet_expectations};
-use schism_core::history::OperationStatus;
+use schism_check_core::history::OperationStatus;
+use schism_check_core::{Certificate, CheckName, Verdict, Violation};
+use schism_core::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
 use schism_core::plan::generate_for_all;
-use schism_core::run::{LivenessResult, RunOutcome, System, SystemComparison, Verdict};
-use schism_core::run::{OperationCounts, RunOptions, SiteAvailability, run};
-use schism_core::scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
+use schism_core::run::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
 use std::time::Duration;
 
 /// Compares a passing run with a copy in which operations 115, 167 and 190 have an unknown outcome.

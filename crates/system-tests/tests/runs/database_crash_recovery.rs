@@ -1,12 +1,12 @@
 //! Crash consistency of the journal. Synced data must survive a power loss at any point of a write or compaction. Any
 //! unsynced data that survives must be a prefix of the later writes.
 
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::host::Host;
 use schism_core::run::RunPlan;
-use schism_core::scenario::Scenario;
-use schism_core::sim::simulate;
 use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_scenario::Scenario;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_sim::sim::simulate;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Tests of the text format of trace events.
 
-use schism_core::kv::{Key, RequestId};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::*;
-use schism_core::trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
+use schism_trace::kv::{Key, RequestId};
+use schism_trace::time::ScenarioTime;
+use schism_trace::*;
+use schism_trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
 use schism_viewer::columnar_encoding::split_variant;
 use schism_viewer::event_format::*;
 use std::time::Duration;
@@ -193,7 +193,7 @@ fn event_descriptions_have_no_unresolved_fields() {
     let mut kinds = std::collections::BTreeSet::new();
 
     for (scenario, system) in [("every-fault", schism_kv::RAFT), ("chaos", schism_kv::DUAL_PRIMARY)] {
-        let scenario = schism_core::scenario::load(scenario).unwrap();
+        let scenario = schism_scenario::load(scenario).unwrap();
         let trace = schism_core::run::run(&scenario, system, 3, &options).unwrap().trace;
         for event in &trace.events {
             let line = format_event(&trace, event);

@@ -1,12 +1,12 @@
 //! Tests of the explanation of a failure.
 
 use crate::fixtures;
-use schism_core::check::{Certificate, CheckName, Violation};
+use schism_check_core::{Certificate, CheckName, Violation};
 use schism_core::report::event_log::event_log;
 use schism_core::report::explanation::Explanation;
 use schism_core::run::{CompletedRun, RunOptions, run};
-use schism_core::scenario::{Scenario, load};
 use schism_kv::{DUAL_PRIMARY, RAFT, RAFT_LOCAL_READS};
+use schism_scenario::{Scenario, load};
 
 #[test]
 fn passing_run_has_no_explanation() {

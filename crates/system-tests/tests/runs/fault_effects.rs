@@ -1,14 +1,15 @@
 //! Tests of how overlapping faults combine to affect messages and disks.
 
 use crate::fixtures::replay;
-use schism_core::fault::kinds::{DiskErrors, Membership};
-use schism_core::fault::schedule::{Fault, Target};
-use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
-use schism_core::scenario::{CoveragePoint, Scenario, load};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId, MessageId};
+use schism_check_core::Verdict;
+use schism_core::run::{CompletedRun, RunOptions, run};
 use schism_engines::systems::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
+use schism_scenario::{CoveragePoint, Scenario, load};
+use schism_sim::fault::kinds::{DiskErrors, Membership};
+use schism_sim::fault::schedule::{Fault, Target};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const SEED: u64 = 1;
@@ -114,7 +115,7 @@ fn each_disk_error_fails_its_own_operation() {
 fn docs_list_default_nemesis_ranges() {
     let page = include_str!("../../../../docs/reference/faults.md");
     let ranges = page.split("[nemesis.ranges]").nth(1).unwrap();
-    for (field, value) in toml::Table::try_from(schism_core::fault::nemesis_ranges::NemesisRanges::default()).unwrap() {
+    for (field, value) in toml::Table::try_from(schism_sim::fault::nemesis_ranges::NemesisRanges::default()).unwrap() {
         assert!(ranges.contains(&format!("{field} = {value}")), "{field} = {value}");
     }
 }

@@ -1,12 +1,12 @@
 //! Tests of unusual uses of a host's sockets.
 
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::host::Host;
-use schism_core::network::rpc_transport::RpcHandler;
 use schism_core::run::RunPlan;
-use schism_core::scenario::load;
-use schism_core::sim::simulate;
-use schism_core::trace::HostId;
+use schism_scenario::load;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcHandler;
+use schism_sim::sim::simulate;
+use schism_trace::HostId;
 use std::io::ErrorKind;
 use std::rc::Rc;
 use std::sync::mpsc;

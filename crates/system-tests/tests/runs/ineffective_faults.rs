@@ -1,8 +1,9 @@
 //! Tests that a run is inconclusive if its faults had no effect.
 
-use schism_core::run::{RunOptions, RunOutcome, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::Verdict;
+use schism_core::run::{RunOptions, RunOutcome, run};
 use schism_kv::RAFT;
+use schism_scenario::Scenario;
 
 fn outcome(faults: &str) -> RunOutcome {
     let text = format!(

@@ -1,16 +1,17 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::fault::definition::FaultFamily;
-use schism_core::fault::schedule::FaultKind;
-use schism_core::host::Host;
-use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::run::{RunOptions, RunPlan, Verdict};
-use schism_core::scenario::Scenario;
-use schism_core::sim::{SimulatorKind, simulate};
-use schism_core::trace::time::TrueTime;
-use schism_core::trace::{HostId, MessageKind};
+use schism_check_core::Verdict;
+use schism_core::run::{RunOptions, RunPlan};
 use schism_kv::RAFT;
+use schism_scenario::Scenario;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::fault::definition::FaultFamily;
+use schism_sim::fault::schedule::FaultKind;
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_sim::sim::{SimulatorKind, simulate};
+use schism_trace::time::TrueTime;
+use schism_trace::{HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -302,7 +303,7 @@ fn datagram_under_turmoil_is_an_error() {
     };
 
     // This scenario runs on turmoil.
-    let scenario = schism_core::scenario::load("seat-14c").unwrap();
+    let scenario = schism_scenario::load("seat-14c").unwrap();
     let run_spec = scenario.generate(SEED).unwrap();
     let (output, ()) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(sender)).unwrap();
 

@@ -1,12 +1,12 @@
 //! Tests that a livelocked node is stopped without affecting other nodes.
 
-use schism_core::executor::host_task::ProcessFuture;
-use schism_core::fault::active_faults::{SiteSpec, Topology};
-use schism_core::fault::schedule::{FaultSchedule, MessageChaos};
-use schism_core::host::Host;
-use schism_core::sim::{SimulationError, SimulationSpec, simulate};
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, HostId};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::fault::active_faults::{SiteSpec, Topology};
+use schism_sim::fault::schedule::{FaultSchedule, MessageChaos};
+use schism_sim::host::Host;
+use schism_sim::sim::{SimulationError, SimulationSpec, simulate};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ fn sim_config(duration: Duration) -> SimulationSpec {
     let topology = Topology::from_sites([site]);
 
     SimulationSpec {
-        simulator: schism_core::sim::SimulatorKind::Turmoil,
+        simulator: schism_sim::sim::SimulatorKind::Turmoil,
         seed: 1,
         tick: Duration::from_millis(1),
         duration,

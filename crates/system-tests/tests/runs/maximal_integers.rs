@@ -1,9 +1,9 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
-use schism_core::check::CheckName;
+use schism_check_core::CheckName;
 use schism_core::run::{RunOptions, execute, generate};
-use schism_core::scenario::RunInput;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::RunInput;
 
 const EXTREMES: [&str; 4] = [
     "4294967295",

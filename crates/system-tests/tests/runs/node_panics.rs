@@ -1,15 +1,16 @@
 //! Tests the verdict on a node that panics.
 
 use crate::fixtures;
-use schism_core::check::{Certificate, CheckName};
-use schism_core::host::Host;
-use schism_core::kv::{Key, Value};
-use schism_core::run::{RunOptions, RunTarget, Verdict, execute_target};
-use schism_core::scenario::Scenario;
-use schism_core::systems::{Cluster, ProcessFuture, SystemProperties, SystemUnderTest};
-use schism_core::trace::HostId;
-use schism_core::trace::time::LocalTime;
+use schism_check_core::{Certificate, CheckName, Verdict};
+use schism_core::run::{RunOptions, RunTarget, execute_target};
+use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
+use schism_scenario::Scenario;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
+use schism_trace::time::LocalTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

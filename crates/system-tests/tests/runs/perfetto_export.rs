@@ -3,8 +3,8 @@
 use crate::fixtures::failing_run;
 use schism_commands::report::perfetto_export::to_perfetto;
 use schism_core::run::CompletedRun;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId, MessageId, Role};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, MessageId, Role};
 use serde_json::Value;
 
 /// Returns a run with only one message, which is delivered twice.
@@ -20,7 +20,7 @@ fn run_with_duplicated_message() -> CompletedRun {
         host: sender,
         number: 1,
     };
-    let class = schism_core::trace::MessageKind::Replicate;
+    let class = schism_trace::MessageKind::Replicate;
     let sent = EventKind::Send {
         to: receiver,
         message,

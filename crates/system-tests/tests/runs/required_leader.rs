@@ -1,9 +1,10 @@
 //! Tests that a run is inconclusive if the wrong node leads when its faults start.
 
-use schism_core::run::{RunOptions, System, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::Verdict;
+use schism_core::run::{RunOptions, System, run};
 use schism_engines::systems::QUORUM;
 use schism_kv::RAFT;
+use schism_scenario::Scenario;
 
 fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, String) {
     let text = format!(

@@ -1,6 +1,6 @@
 //! Tests that an invalid scenario or recording produces an error that points to the line and states what is allowed.
 
-use schism_core::scenario::{Recording, RunInput, Scenario, load, load_recording};
+use schism_scenario::{Recording, RunInput, Scenario, load, load_recording};
 
 /// A valid scenario that the tests break one line at a time.
 const VALID: &str = include_str!("scenario_errors/lesson.toml");

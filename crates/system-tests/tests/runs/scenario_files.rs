@@ -1,28 +1,28 @@
 //! Tests that the built-in scenarios are valid and that every scenario round-trips through TOML.
 
 use proptest::prelude::*;
-use schism_core::check::{CheckName, Verdict};
-use schism_core::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
-use schism_core::fault::field_validation::TargetValidator;
-use schism_core::fault::kinds::{FaultKindId, Messages, OneWay, Partition};
-use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
-use schism_core::fault::nemesis_ranges::NemesisRanges;
-use schism_core::fault::sampler::FaultParameterSampler;
-use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Origin, Target};
-use schism_core::fault::trigger::TriggerEvent;
-use schism_core::kv::{Key, Op};
+use schism_check_core::{CheckName, Verdict};
 use schism_core::run::generate;
-use schism_core::scenario::recorded_inputs::RecordedInputs;
-use schism_core::scenario::{
-    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, LatencyConfig, Nemesis, RecordedLeaders,
-    RecordedVerdict, Recording, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SkippedFault,
-    SwarmConfig, SweepTolerance, SystemExpectation, TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources,
-    load,
+use schism_scenario::recorded_inputs::RecordedInputs;
+use schism_scenario::{
+    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, LatencyConfig, RecordedLeaders, RecordedVerdict,
+    Recording, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SkippedFault, SwarmConfig,
+    SweepTolerance, SystemExpectation, TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load,
 };
-use schism_core::sim::SimulatorKind;
-use schism_core::trace::digest::Digest;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
+use schism_sim::fault::field_validation::TargetValidator;
+use schism_sim::fault::kinds::{FaultKindId, Messages, OneWay, Partition};
+use schism_sim::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::nemesis_ranges::NemesisRanges;
+use schism_sim::fault::sampler::FaultParameterSampler;
+use schism_sim::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Origin, Target};
+use schism_sim::fault::trigger::TriggerEvent;
+use schism_sim::sim::SimulatorKind;
+use schism_trace::digest::Digest;
+use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ fn builtin_scenarios_have_reads_and_cas() {
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {
         let path = format!("{}/../../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-        let copied = schism_core::scenario::load_input(&path, Some(&schism_core::run::System::names()));
+        let copied = schism_scenario::load_input(&path, Some(&schism_core::run::System::names()));
         assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
     }
 }

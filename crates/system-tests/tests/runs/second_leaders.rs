@@ -1,9 +1,9 @@
 //! Tests that clients find a second leader, and that a run does not pass if they could have but did not.
 
-use schism_core::check::CheckName;
-use schism_core::run::{CompletedRun, RunOptions, System, UnmetRequirement, Verdict, WriteResponse, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{CompletedRun, RunOptions, System, UnmetRequirement, WriteResponse, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::Scenario;
 
 /// Runs a scenario in which the link between two servers fails, and the clients still reach both.
 fn run_with_broken_link(system: System, workload: &str, seed: u64) -> CompletedRun {

@@ -1,17 +1,17 @@
 //! Tests that a ticket sale with interactive customers replays identically from its recording.
 
 use crate::fixtures::replay;
+use schism_check_core::history::Operation;
 use schism_core::clients::InteractiveCustomers;
-use schism_core::fault::kinds::{Crash, Partition, Pause};
-use schism_core::fault::schedule::{FaultKind, Target};
-use schism_core::history::Operation;
-use schism_core::host::sim_state::SimState;
-use schism_core::kv::{Key, Response};
-use schism_core::rng;
 use schism_core::run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
-use schism_core::scenario::find_built_in;
-use schism_core::trace::time::ScenarioTime;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::find_built_in;
+use schism_sim::fault::kinds::{Crash, Partition, Pause};
+use schism_sim::fault::schedule::{FaultKind, Target};
+use schism_sim::host::sim_state::SimState;
+use schism_trace::kv::{Key, Response};
+use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

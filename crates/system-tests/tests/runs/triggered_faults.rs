@@ -2,16 +2,18 @@
 //! must replay without the trigger.
 
 use crate::fixtures::replay;
-use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
-use schism_core::fault::schedule::{Fault, MessageChaos, Target};
-use schism_core::fault::trigger::{Trigger, TriggerEvent};
+use schism_core::compare::compare;
 use schism_core::plan::create_generator;
-use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
+use schism_core::run::{CompletedRun, RunOptions, run};
 use schism_core::runner::InProcessRunner;
-use schism_core::scenario::{Scenario, load};
-use schism_core::trace::EventKind;
 use schism_engines::systems::RAFT_RS;
 use schism_kv::RAFT;
+use schism_scenario::{Scenario, load};
+use schism_sim::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
+use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
+use schism_sim::fault::trigger::{Trigger, TriggerEvent};
+use schism_sim::sim::SimulatorKind;
+use schism_trace::EventKind;
 
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {

@@ -1,12 +1,12 @@
 //! Tests that a pass names the checks and the kinds of fault that it has not tested.
 
 use crate::fixtures::passing_run;
-use schism_core::check::CheckName;
-use schism_core::fault::kinds::FaultKindId;
-use schism_core::run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, Verdict, run};
-use schism_core::scenario::Scenario;
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
 use schism_core::sweep::Untested;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::Scenario;
+use schism_sim::fault::kinds::FaultKindId;
 
 const CLUSTER: &str = r#"
 version = 1

@@ -3,8 +3,7 @@
 use crate::run_launcher::{NamedStore, RealRun, run_on_real_processes};
 use schism_commands::{CliError, Terminal};
 use schism_core::run::{RunOptions, System};
-use schism_core::scenario::is_program;
-use schism_core::scenario::{DeclaredSystem, Generator, RunInput, RunSpec, StartDate};
+use schism_scenario::{DeclaredSystem, Generator, RunInput, RunSpec, StartDate, is_program};
 use schism_system_file::spec::SystemSpec;
 
 /// Loads a system file by name or path.
@@ -98,7 +97,7 @@ pub(super) fn run_with_progress(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::scenario::load;
+    use schism_scenario::load;
 
     #[test]
     fn adaptive_scenario_is_refused() {

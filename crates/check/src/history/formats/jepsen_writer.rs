@@ -1,8 +1,10 @@
 //! Writer for Jepsen's EDN format. The `event_parser` module reads it.
 
 use super::format_id;
-use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternTable, InternedValue, NemesisEvent, OperationRow, RegisterCall};
+use schism_check_core::history::ColumnarHistory;
+use schism_check_core::history::columnar::{
+    CompletionType, InternTable, InternedValue, NemesisEvent, OperationRow, RegisterCall,
+};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -26,10 +26,10 @@ pub use json_lines::write as write_json;
 pub use porcupine_json::write as write_porcupine;
 pub use raw_history::{RawHistory, RawOperation};
 
-use super::ColumnarHistory;
-use super::columnar::{InternTable, InternedValue, MAX_TIME};
 use edn_parser::EdnReader;
 use json_lines::JsonSchema;
+use schism_check_core::history::ColumnarHistory;
+use schism_check_core::history::columnar::{InternTable, InternedValue, MAX_TIME};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,10 +1,10 @@
 //! Tests of parsing, writing, error reporting and robustness for every format.
 
 use super::*;
-use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
-use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
-use crate::linearizability::{CheckOptions, check_columns};
 use proptest::prelude::*;
+use schism_check_core::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_check_core::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
+use schism_check_core::linearizability::{CheckOptions, check_columns};
 use schism_trace::time::ScenarioTime;
 
 mod contradictory_completions;

@@ -19,10 +19,10 @@
 //! patterns; Lee and Mathur, "Efficient Decrease-and-Conquer Linearizability Monitoring", arXiv 2410.04581, and Abdulla
 //! et al., "Efficient Linearizability Monitoring", arXiv 2509.17795, for the O(n log n) bound.
 
-use crate::linearizability::SearchBudget;
-use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::models::fallback_search::{self, IndexedCall};
 use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
+use schism_check_core::linearizability::SearchBudget;
+use schism_check_core::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of values to list when explaining why the queue was not empty.

@@ -2,9 +2,9 @@
 
 use super::super::ConsistencyModel::Linearizable;
 use super::super::{MODELS, infer_model};
-use crate::ModelVerdict;
 use crate::history::formats::{HistoryFileContents, RawHistory, parse_history};
-use crate::linearizability::SearchBudget;
+use schism_check_core::ModelVerdict;
+use schism_check_core::linearizability::SearchBudget;
 
 /// A history and its expected verdict.
 struct Case {

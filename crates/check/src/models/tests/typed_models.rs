@@ -1,9 +1,10 @@
 //! Tests of the typed models on random valid and corrupted histories.
 
+use crate::check;
 use crate::models::fallback_search::is_linearizable;
 use crate::models::*;
-use crate::{Invocation, Model, ModelVerdict, SearchBudget, check};
 use rand::RngExt;
+use schism_check_core::{Invocation, Model, ModelVerdict, SearchBudget};
 use schism_trace::kv::{self, Key, Response};
 use schism_trace::rng::{self, RngStream};
 use schism_trace::time::ScenarioTime;

@@ -2,9 +2,9 @@
 
 use super::super::request_tracing;
 use super::super::simulation_helpers::sleep_until;
-use schism_core::host::Host;
 use schism_core::metrics::request_spans::SpanKind;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_trace::time::ScenarioTime;
 use std::cell::Cell;
 use std::time::Duration;
 

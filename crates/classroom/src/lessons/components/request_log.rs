@@ -2,7 +2,7 @@
 
 use super::super::evidence_tables::{percent, percentile_ms};
 use super::super::simulation_helpers::Period;
-use schism_core::trace::time::ScenarioTime;
+use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
 /// One request of the workload. `D` is additional data that the lesson records.

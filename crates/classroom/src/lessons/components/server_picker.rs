@@ -2,9 +2,9 @@
 
 use super::super::http::get_ok;
 use super::super::simulation_helpers::{random_delay, sleep_until};
-use schism_core::host::Host;
-use schism_core::rng;
-use schism_core::trace::time::ScenarioTime;
+use schism_sim::host::Host;
+use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;

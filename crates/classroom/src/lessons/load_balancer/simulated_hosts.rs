@@ -13,7 +13,7 @@ use super::{
     SHALLOW_CHECK_PATH, SLOW_AT_S, SLOW_SERVER, WINDOW_S, variant_config,
 };
 use hyper::StatusCode;
-use schism_core::host::Host;
+use schism_sim::host::Host;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use super::{PageConfig, prepare_resource};
 use crate::lessons::{quic, tls};
 use hyper::body::{Buf, Bytes};
 use hyper::{Request, Response};
-use schism_core::host::{Host, SimStateAccess};
+use schism_sim::host::{Host, SimStateAccess};
 use std::future::Future;
 use std::io;
 

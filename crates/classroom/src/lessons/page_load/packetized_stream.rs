@@ -2,7 +2,7 @@
 //! one on flush. Without this, every write would be one segment, whatever its size.
 
 use super::PacketCallback;
-use schism_core::network::stream::Stream;
+use schism_sim::network::stream::Stream;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -7,10 +7,10 @@ use bytes::BytesMut;
 use quinn_proto::{
     ClientConfig, ConnectionError, ConnectionHandle, DatagramEvent, Dir, Event, StreamEvent, StreamId, Transmit,
 };
-use schism_core::host::Host;
-use schism_core::network::datagram_socket::{Datagram, DatagramSocket};
-use schism_core::network::ip_address::{host_address, host_at_address};
-use schism_core::trace::HostId;
+use schism_sim::host::Host;
+use schism_sim::network::datagram_socket::{Datagram, DatagramSocket};
+use schism_sim::network::ip_address::{host_address, host_at_address};
+use schism_trace::HostId;
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{pending, poll_fn};

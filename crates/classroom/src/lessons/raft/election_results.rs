@@ -1,6 +1,6 @@
 //! The winners and votes of the elections in a trace.
 
-use schism_core::trace::{EventKind, HostId, Role, Trace};
+use schism_trace::{EventKind, HostId, Role, Trace};
 
 /// Returns the node that became leader of `term`, if any.
 pub(super) fn leader_of(trace: &Trace, term: u64) -> Option<HostId> {

@@ -7,8 +7,8 @@ use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
 use schism_slides::RunState;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 
 const LEADER_DOWN: &str = "leader-down";

@@ -7,9 +7,9 @@ use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::majority;
 use schism_core::run::RunError;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{EventKind, Trace};
 use schism_slides::RunState;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, Trace};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -5,9 +5,9 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::Measurement;
 use crate::lessons::replication_helpers::request_spans;
 use schism_core::run::{CompletedRun, RunError};
-use schism_core::trace::Trace;
-use schism_core::trace::time::ScenarioTime;
 use schism_slides::RunState;
+use schism_trace::Trace;
+use schism_trace::time::ScenarioTime;
 
 /// Runs the script of one variant of `model`. The evidence is the state at the moment of the questions.
 ///

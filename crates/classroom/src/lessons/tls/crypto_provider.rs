@@ -24,7 +24,7 @@ use rustls::{
     CipherSuite, ConnectionTrafficSecrets, ContentType, Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
     SignatureAlgorithm, SignatureScheme, SupportedCipherSuite, Tls13CipherSuite,
 };
-use schism_core::host::current_host;
+use schism_sim::host::current_host;
 use sha2::{Digest, Sha256};
 use std::sync::{Arc, LazyLock, OnceLock};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};

@@ -19,7 +19,7 @@ use rustls::server::{NoServerSessionStorage, ProducesTickets};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, HandshakeKind, RootCertStore, ServerConfig, ServerConnection};
-use schism_core::host::current_host;
+use schism_sim::host::current_host;
 use std::future::Future;
 use std::io::{self, Write};
 use std::pin::Pin;

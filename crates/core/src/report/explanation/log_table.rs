@@ -1,10 +1,10 @@
 //! The logs and the Raft state of several nodes, side by side.
 
 use super::ViolationContext;
-use crate::check::format_seconds;
-use crate::check::raft::{NodeSummary, StoredEntry, summarize_nodes};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{EventKind, HostId, HostSet, Role};
+use schism_check_core::format_seconds;
+use schism_check_core::raft::{NodeSummary, StoredEntry, summarize_nodes};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, HostSet, Role};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -9,13 +9,13 @@ mod steps;
 pub use log_table::LogTable;
 pub use steps::Step;
 
-use crate::check::{Certificate, Violation};
-use crate::history::Operation;
-use crate::kv::RequestId;
 use crate::report::text::split_certificate;
 use crate::run::CompletedRun;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, HostId, HostSet};
+use schism_check_core::history::Operation;
+use schism_check_core::{Certificate, Violation};
+use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, HostId, HostSet};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

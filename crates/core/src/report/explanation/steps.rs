@@ -4,13 +4,13 @@
 //! elections, each of which contributes its latest steps. A minimized run usually fits completely.
 
 use super::ViolationContext;
-use crate::check::format_seconds;
-use crate::history::columnar::MAX_TIME;
-use crate::history::{Operation, OperationStatus};
-use crate::kv::{Key, RequestId, Value};
 use crate::metrics::fault_spans::fault_spans;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
+use schism_check_core::format_seconds;
+use schism_check_core::history::columnar::MAX_TIME;
+use schism_check_core::history::{Operation, OperationStatus};
+use schism_trace::kv::{Key, RequestId, Value};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
 use schism_viewer::event_format::describe_event_with;
 use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
@@ -551,7 +551,7 @@ fn describe_sending(events: &[Event], message: MessageId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::{Op, Response};
+    use schism_trace::kv::{Op, Response};
     use std::ops::Range;
 
     fn served(id: u32, op: Op, ms: Range<u64>, outcome: Response) -> Operation {

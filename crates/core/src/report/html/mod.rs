@@ -5,7 +5,8 @@
 mod summary_cards;
 pub mod viewer_data;
 
-use crate::run::{CompletedRun, SystemComparison};
+use crate::compare::SystemComparison;
+use crate::run::CompletedRun;
 
 /// Renders an HTML report that shows runs of the same schedule side by side. `command` is the command that reproduces
 /// them.

@@ -1,11 +1,11 @@
 //! The summary at the top of an HTML report: the scenario, the result for each system, and the command to reproduce it.
 //! It is static HTML, so it is readable without JavaScript.
 
-use crate::check::CheckName;
-use crate::compare::{has_expectation, unmet_expectations};
+use crate::compare::{SystemComparison, has_expectation, unmet_expectations};
 use crate::report::availability::{self, describe_period, describe_site, format_served, main_period};
 use crate::report::violation_text::{format_certificates, format_properties};
-use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
+use crate::run::{CompletedRun, RunOutcome};
+use schism_check_core::{CheckName, Verdict};
 use schism_viewer::html_page::escape_html;
 use schism_viewer::terminal_style::pluralize;
 

@@ -3,28 +3,28 @@
 //! The data is columnar JSON (see [`columns`](schism_viewer::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::check::leader_tenures::{LeaderOverlap, overlaps};
-use crate::compare::unmet_expectations;
-use crate::fault::active_faults::affected_links;
-use crate::fault::schedule::FaultKind;
-use crate::fault::timeline::TransitionKind;
-use crate::fault::topology::{RoleHolders, Topology};
-use crate::history::columnar::MAX_TIME;
-use crate::history::{Operation, OperationStatus};
-use crate::kv::{Op, Response};
+use crate::compare::{OperationDifference, SystemComparison, unmet_expectations};
 use crate::metrics::fault_spans::fault_spans;
 use crate::metrics::operation_spans::operation_timelines;
 use crate::report::explanation::Explanation;
 use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
-use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
-use crate::scenario::RunSettings;
-use crate::trace::time::DurationExt;
-use crate::trace::{Event, EventKind, HostId, MessageId};
+use crate::run::{CompletedRun, RunPlan};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
+use schism_check_core::history::columnar::MAX_TIME;
+use schism_check_core::history::{Operation, OperationStatus};
+use schism_check_core::leader_tenures::{LeaderOverlap, overlaps};
+use schism_scenario::RunSettings;
+use schism_sim::fault::active_faults::affected_links;
+use schism_sim::fault::schedule::FaultKind;
+use schism_sim::fault::timeline::TransitionKind;
+use schism_sim::fault::topology::{RoleHolders, Topology};
+use schism_trace::kv::{Op, Response};
+use schism_trace::time::DurationExt;
+use schism_trace::{Event, EventKind, HostId, MessageId};
 use schism_viewer::columnar_encoding::{ColumnTable, HashInterner, delta_encode, split_variant};
 use schism_viewer::event_templates::event_template;
 use serde_json::{Value, json};

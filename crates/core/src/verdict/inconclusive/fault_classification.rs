@@ -4,11 +4,11 @@ use super::fault_status::{Cause, FaultEvidence, FaultResult, FaultStatus};
 use super::inapplicable_faults::ObservedFeatures;
 use super::no_effect_faults;
 use super::unexercised_faults::ExerciseCheck;
-use crate::fault::definition::FaultFamily;
-use crate::fault::kinds::FaultKindId;
-use crate::fault::schedule::{Fault, FaultSubject, Origin, TriggerEvent};
-use crate::scenario::{FaultRule, SkippedFault};
-use crate::sim::SimOutput;
+use schism_scenario::{FaultRule, SkippedFault};
+use schism_sim::fault::definition::FaultFamily;
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::fault::schedule::{Fault, FaultSubject, Origin, TriggerEvent};
+use schism_sim::sim::SimOutput;
 use std::collections::BTreeMap;
 
 impl FaultEvidence<'_> {

@@ -10,8 +10,8 @@
 
 use super::fault_status::{Cause, FaultResult, FaultStatus};
 use super::reason::{InconclusiveReason, UnmetRequirement};
-use crate::fault::schedule::Origin;
-use crate::scenario::{FaultRule, Requirements};
+use schism_scenario::{FaultRule, Requirements};
+use schism_sim::fault::schedule::Origin;
 
 const NO_FAULT_MESSAGE: &str =
     "no fault was tested: the nemesis has started none; give it more time, or more kinds of fault";
@@ -109,10 +109,10 @@ fn untested_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::kinds::FaultKindId;
     use Cause::*;
     use Origin::*;
     use UnmetRequirement::{FaultEffective, FaultExercised, RoleReported};
+    use schism_sim::fault::kinds::FaultKindId;
 
     const TESTED: Option<Cause> = None;
 

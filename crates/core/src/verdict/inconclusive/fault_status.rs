@@ -1,11 +1,11 @@
 //! The status of a fault in a run, and the records from which it follows.
 
-use crate::fault::kinds::FaultKindId;
-use crate::fault::schedule::Origin;
-use crate::history::History;
-use crate::scenario::RunSpec;
-use crate::sim::{SimOutput, SimulationSpec};
 use crate::systems::SystemCapabilities;
+use schism_check_core::history::History;
+use schism_scenario::RunSpec;
+use schism_sim::fault::kinds::FaultKindId;
+use schism_sim::fault::schedule::Origin;
+use schism_sim::sim::{SimOutput, SimulationSpec};
 use std::collections::BTreeMap;
 
 /// A fault and its status.

@@ -6,12 +6,12 @@
 //! Problems that appear only at run time, such as tasks that escape a pause, are reported by the host.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::active_faults::affected_links;
-use crate::fault::kinds::{FaultKind, FaultKindId};
-use crate::fault::schedule::MessageChaos;
-use crate::fault::topology::TargetRole;
-use crate::history::Operation;
-use crate::trace::{EventKind, HostId, MessageKind, Role};
+use schism_check_core::history::Operation;
+use schism_sim::fault::active_faults::affected_links;
+use schism_sim::fault::kinds::{FaultKind, FaultKindId};
+use schism_sim::fault::schedule::MessageChaos;
+use schism_sim::fault::topology::TargetRole;
+use schism_trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeSet;
 
 /// Help text for a fault that targets a role that no node reports.

@@ -21,16 +21,16 @@ mod unexercised_faults;
 
 pub use reason::{InconclusiveReason, UnmetRequirement};
 
-use crate::check::{CheckName, format_seconds};
 use crate::clients::ClientReport;
-use crate::history::{History, Operation};
 use crate::plan::RunPlan;
-use crate::scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
-use crate::sim::SimOutput;
 use crate::systems::target_and_checker::RunTarget;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
-use crate::trace::time::ScenarioTime;
 use fault_status::{FaultEvidence, FaultResult};
+use schism_check_core::history::{History, Operation};
+use schism_check_core::{CheckName, format_seconds};
+use schism_scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
+use schism_sim::sim::SimOutput;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
 const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or \

@@ -4,14 +4,14 @@
 //! the fault is redundant, such as a clock offset on a crashed node.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::definition::FaultTiming;
-use crate::fault::effect::{FaultEffect, TargetResolver};
-use crate::fault::schedule::Fault;
-use crate::fault::topology::RoleHolders;
 use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
-use crate::sim::{SimulationSpec, SimulatorKind};
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId};
+use schism_sim::fault::definition::FaultTiming;
+use schism_sim::fault::effect::{FaultEffect, TargetResolver};
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::topology::RoleHolders;
+use schism_sim::sim::{SimulationSpec, SimulatorKind};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the status of each fault that started but had no effect, by its index in the schedule.

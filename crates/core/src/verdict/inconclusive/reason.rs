@@ -1,7 +1,7 @@
 //! The reasons for which a run is inconclusive.
 
-use crate::check::CheckName;
-use crate::scenario::CoveragePoint;
+use schism_check_core::CheckName;
+use schism_scenario::CoveragePoint;
 use serde::{Deserialize, Serialize};
 
 /// A reason why a run is inconclusive.

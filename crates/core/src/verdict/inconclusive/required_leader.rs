@@ -2,12 +2,12 @@
 //! name nodes affect other roles, so the run does not test the situation that the scenario describes.
 
 use super::{CheckInput, InconclusiveReason, UnmetRequirement};
-use crate::check::{format_seconds, leader_tenures};
-use crate::fault::effect::TargetResolver;
-use crate::fault::schedule::Fault;
 use crate::metrics::fault_spans::fault_spans;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{HostSet, Trace};
+use schism_check_core::{format_seconds, leader_tenures};
+use schism_sim::fault::effect::TargetResolver;
+use schism_sim::fault::schedule::Fault;
+use schism_trace::time::ScenarioTime;
+use schism_trace::{HostSet, Trace};
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.
 pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {

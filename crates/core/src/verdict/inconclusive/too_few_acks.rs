@@ -1,9 +1,9 @@
 //! Requires that enough operations were acknowledged.
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
-use crate::history::{History, Operation};
-use crate::kv::Key;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::{History, Operation};
+use schism_trace::kv::Key;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::time::Duration;
@@ -170,9 +170,9 @@ pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operat
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Acknowledger, OperationStatus};
-    use crate::kv::{Op, Response};
-    use crate::trace::HostId;
+    use schism_check_core::history::{Acknowledger, OperationStatus};
+    use schism_trace::HostId;
+    use schism_trace::kv::{Op, Response};
 
     const FAULTS_END: ScenarioTime = ScenarioTime::from_nanos(100);
     const MOMENT: Duration = Duration::from_nanos(1);

@@ -10,12 +10,12 @@
 //!    is verified only by reading it.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::definition::FaultTiming;
-use crate::fault::schedule::Fault;
-use crate::history::{History, Operation};
-use crate::kv::{Key, Op};
-use crate::scenario::TimingConfig;
-use crate::trace::time::ScenarioTime;
+use schism_check_core::history::{History, Operation};
+use schism_scenario::TimingConfig;
+use schism_sim::fault::definition::FaultTiming;
+use schism_sim::fault::schedule::Fault;
+use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -12,10 +12,10 @@ pub(crate) mod raft;
 
 use crate::systems::LEASE;
 use schism_core::run::{System, SystemDescriptor, SystemKind};
-use schism_core::scenario::{BUG_PREFIX, RunSettings};
 use schism_core::systems::Deployment;
 use schism_core::systems::registry::SystemInstance;
 use schism_kv::RAFT;
+use schism_scenario::{BUG_PREFIX, RunSettings};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::OnceLock;

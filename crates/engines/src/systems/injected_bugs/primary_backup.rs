@@ -4,10 +4,10 @@ use crate::systems::injected_bugs::Bug;
 use crate::systems::primary_backup::replica::{Epoch, Replica, Update};
 use crate::systems::primary_backup::safety_rules::{CorrectRules, PrimaryBackupRules};
 use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
-use schism_core::host::Host;
 use schism_core::systems::Deployment;
 use schism_core::systems::typed_rows::RowChange;
-use schism_core::trace::time::LocalTime;
+use schism_sim::host::Host;
+use schism_trace::time::LocalTime;
 use std::time::Duration;
 
 /// Creates a cluster with a lease, in which every node has `bug`.

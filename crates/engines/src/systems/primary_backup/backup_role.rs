@@ -4,8 +4,8 @@ use super::ReplicationPolicy;
 use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::replica::{Epoch, Replica, Update, UpdatePosition};
-use schism_core::trace::time::LocalTime;
-use schism_core::trace::{EventKind, HostId, LogPosition, RECORDS_PER_LEASE};
+use schism_trace::time::LocalTime;
+use schism_trace::{EventKind, HostId, LogPosition, RECORDS_PER_LEASE};
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! newer epoch.
 
 use super::replica::{Epoch, Replica, ReplicaProgress, Update, UpdatePosition};
-use schism_core::trace::MessageKind;
+use schism_trace::MessageKind;
 use serde::{Deserialize, Serialize};
 
 /// A request from one node to another.

@@ -41,13 +41,14 @@ use crate::systems::node_states::NodeStates;
 use node::PrimaryBackupNode;
 use replica::Replica;
 use safety_rules::{CorrectRules, PrimaryBackupRules};
-use schism_core::host::Host;
-use schism_core::kv::{Key, Value};
 use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::HostId;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -150,8 +151,8 @@ impl Cluster for PrimaryBackupCluster {
 
 impl SystemUnderTest for PrimaryBackupCluster {
     /// A lease has no margin for drift.
-    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
-        let mut assumptions = schism_core::systems::FaultAssumptions::default();
+    fn assumptions(&self) -> schism_scenario::FaultAssumptions {
+        let mut assumptions = schism_scenario::FaultAssumptions::default();
         assumptions.max_drift_ppm = 0;
         assumptions
     }

@@ -1,9 +1,9 @@
 //! The primary's state: its recent updates, the progress of each backup and its lease.
 
 use super::replica::{Epoch, ReplicaProgress, Update, UpdatePosition};
-use schism_core::kv::{Key, Value};
-use schism_core::trace::HostId;
-use schism_core::trace::time::LocalTime;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
+use schism_trace::time::LocalTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

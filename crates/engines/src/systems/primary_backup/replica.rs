@@ -3,14 +3,13 @@
 //! The primary executes commands and replicates their effects.
 
 use crate::systems::node_states::RowBackedState;
-use schism_core::kv::{Command, Key, RequestId, Response, Value};
 use schism_core::systems::row_database::DatabaseOpenError;
 use schism_core::systems::typed_rows::{EncodedValue, RowChange};
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::postcard_encoding::hash;
-use schism_core::trace::time::WallTime;
-use schism_core::trace::{EncodedState, HostId, StateFields};
 use schism_kv::kv::ClientSession;
+use schism_trace::kv::{Command, Key, RequestId, Response, Value};
+use schism_trace::postcard_encoding::{decode, encode, hash};
+use schism_trace::time::WallTime;
+use schism_trace::{EncodedState, HostId, StateFields};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,8 +4,8 @@ use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::primary_state::CatchUpPlan;
 use super::replica::{Epoch, ReplicaProgress};
-use schism_core::trace::HostId;
-use schism_core::trace::time::LocalTime;
+use schism_trace::HostId;
+use schism_trace::time::LocalTime;
 use std::rc::Rc;
 
 impl PrimaryBackupNode {

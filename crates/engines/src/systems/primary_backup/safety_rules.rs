@@ -1,9 +1,9 @@
 //! The protocol decisions that injected bugs override. Safety depends on each of them.
 
 use super::replica::{Epoch, Replica, Update};
-use schism_core::host::Host;
 use schism_core::systems::typed_rows::RowChange;
-use schism_core::trace::time::LocalTime;
+use schism_sim::host::Host;
+use schism_trace::time::LocalTime;
 use std::time::Duration;
 
 /// Safety-critical decisions of a node. Every default implementation is the correct one.

@@ -2,9 +2,9 @@
 
 use super::node::QuorumNode;
 use super::replica::{CommandClaim, QueryResult, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
-use schism_core::kv::{Command, Key, Op, Response};
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
-use schism_core::trace::EventKind;
+use schism_trace::EventKind;
+use schism_trace::kv::{Command, Key, Op, Response};
 use std::rc::Rc;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 

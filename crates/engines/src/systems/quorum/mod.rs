@@ -27,13 +27,14 @@ mod replica;
 use crate::systems::node_states::NodeStates;
 use node::QuorumNode;
 use replica::Replica;
-use schism_core::host::Host;
-use schism_core::kv::{Key, Value};
 use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::HostId;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 //! right to execute each command.
 
 use crate::systems::node_states::RowBackedState;
-use schism_core::kv::{Key, RequestId, Value};
 use schism_core::systems::row_database::DatabaseOpenError;
 use schism_core::systems::typed_rows::{EncodedValue, RowChange};
+use schism_trace::kv::{Key, RequestId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

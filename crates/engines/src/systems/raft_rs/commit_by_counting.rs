@@ -6,8 +6,8 @@
 
 use super::replica::{Completion, Replica};
 use super::storage::Effects;
-use schism_core::host::lock;
 use schism_kv::kv::DEFAULT_MAX_SESSIONS;
+use schism_sim::host::lock;
 
 /// Commits the entries that are on a majority but that raft-rs has not committed, and returns their results.
 pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {

@@ -2,9 +2,9 @@
 //! lost on its own. Only the `fast` simulator supports datagrams.
 
 use super::peer_mailbox::{MessageClass, OutgoingMessage};
-use schism_core::host::Host;
-use schism_core::network::datagram_socket::DatagramSocket;
-use schism_core::trace::{MessageId, MessageKind};
+use schism_sim::host::Host;
+use schism_sim::network::datagram_socket::DatagramSocket;
+use schism_trace::{MessageId, MessageKind};
 use std::cell::Cell;
 use std::rc::Rc;
 

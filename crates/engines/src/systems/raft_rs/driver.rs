@@ -7,14 +7,14 @@ use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, 
 use super::replica::{Completion, Replica};
 use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
 use super::{RaftRsNodeConfig, RaftRsVariant, StateMachineSlot, commit_by_counting};
-use schism_core::fault::effect::ElectionFault;
-use schism_core::host::Host;
-use schism_core::kv::{Op, Response};
 use schism_core::systems::MembershipChange;
-use schism_core::systems::wire_codec::encode;
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::WriteQueue;
+use schism_sim::fault::effect::ElectionFault;
+use schism_sim::host::Host;
+use schism_trace::kv::{Op, Response};
+use schism_trace::postcard_encoding::encode;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;

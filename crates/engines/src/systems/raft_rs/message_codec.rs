@@ -4,8 +4,8 @@ use super::peer_mailbox::MessageClass;
 use super::trace_recorder::host_id;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostId, MessageKind};
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
 /// The leader of each known term.

@@ -38,17 +38,17 @@ mod trace_recorder;
 use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
 use node_event_loop::RaftRsNode;
-use schism_core::host::{Host, lock};
-use schism_core::kv::{Key, Value};
-use schism_core::systems::client_protocol;
 use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
 };
-use schism_core::trace::HostId;
 use schism_kv::storage::bootstrap::BootstrapFlag;
 use schism_kv::storage::node_supervisor;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, lock};
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Value};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -4,10 +4,10 @@
 //! sends back before processing its next batch of input. A node therefore sends the same number of frames as an
 //! RPC-based node, and the transport can detect a broken connection from a missing response.
 
-use schism_core::host::Host;
-use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::{HostId, MessageKind};
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::postcard_encoding::{decode, encode};
+use schism_trace::{HostId, MessageKind};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,11 +1,11 @@
 //! Client requests that are waiting for a command to be applied or a read to be confirmed.
 
-use schism_core::host::Host;
-use schism_core::kv::{Command, RequestId, Response};
 use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::wire_codec::encode;
-use schism_core::trace::HostId;
 use schism_kv::kv::ApplyResult;
+use schism_sim::host::Host;
+use schism_trace::HostId;
+use schism_trace::kv::{Command, RequestId, Response};
+use schism_trace::postcard_encoding::encode;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 

@@ -2,11 +2,11 @@
 
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
-use schism_core::host::lock;
-use schism_core::kv::Command;
-use schism_core::systems::wire_codec::decode;
-use schism_core::trace::{HostId, LogPosition};
 use schism_kv::storage::state_types::{self, EngineTypes, LogPayload};
+use schism_sim::host::lock;
+use schism_trace::kv::Command;
+use schism_trace::postcard_encoding::decode;
+use schism_trace::{HostId, LogPosition};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 

@@ -2,12 +2,11 @@
 
 use super::storage::{Members, RaftRs, RaftRsStorage, StoredEntry};
 use raft::{Raft, StateRole};
-use schism_core::host::Host;
-use schism_core::rng;
-use schism_core::trace::postcard_encoding::hash;
-use schism_core::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
 use schism_kv::kv::ApplyResult;
 use schism_kv::storage::state_fields::describe_applied_state;
+use schism_sim::host::Host;
+use schism_trace::postcard_encoding::hash;
+use schism_trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role, rng};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

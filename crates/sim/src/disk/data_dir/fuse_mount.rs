@@ -11,20 +11,17 @@
 //! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
 //! each sync.
 
-use crate::clock::interpose;
-use crate::context::AbortCause;
-use crate::context::RunContext;
+use crate::context::{AbortCause, RunContext};
 use crate::disk::linux_namespaces::MountError;
 use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
+use schism_disk::faults::DiskFaults;
 use schism_disk::time::DiskTime;
-use schism_files::faults::DiskFaults;
 use schism_files::file_system::{DiskCounts, SimFileSystem};
 use schism_files::mount::{DiskClient, MountedDisk};
-use schism_trace::rng;
 use schism_trace::time::TrueTime;
-use schism_trace::{EventKind, HostId};
+use schism_trace::{EventKind, HostId, rng};
 use std::cell::RefCell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -116,7 +113,7 @@ impl DataDir {
         let path = root.join(self.context.host_name(self.host));
         std::fs::create_dir_all(&path)?;
 
-        let disk = interpose::without_interposition(|| {
+        let disk = schism_interpose::without_interposition(|| {
             MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
         })?;
         self.attach(disk);
@@ -177,7 +174,7 @@ impl DataDir {
         }
 
         if let Some(mount) = &*lock(&self.mount) {
-            interpose::without_interposition(|| mount.disk.serve_device(device));
+            schism_interpose::without_interposition(|| mount.disk.serve_device(device));
         }
     }
 
@@ -330,7 +327,7 @@ impl DataDir {
         mount.is_detached = false;
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
-        if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
+        if let Err(error) = schism_interpose::without_interposition(|| mount.disk.power_on()) {
             self.context
                 .abort(AbortCause::MissingRequirement, MountError::Io(error).to_string());
         }

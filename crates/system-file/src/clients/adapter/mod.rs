@@ -16,12 +16,12 @@ use super::{
 };
 use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
-use schism_core::kv::{Op, Response};
-use schism_core::network::ip_address::host_address;
-use schism_core::trace::time::DurationExt;
-use schism_core::trace::{HostId, KeyScope};
 use schism_harness::ClusterLayout;
 use schism_process::last_lines;
+use schism_sim::network::ip_address::host_address;
+use schism_trace::kv::{Op, Response};
+use schism_trace::time::DurationExt;
+use schism_trace::{HostId, KeyScope};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};

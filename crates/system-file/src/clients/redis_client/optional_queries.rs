@@ -2,8 +2,8 @@
 
 use super::{RedisClient, Route, TRIAL_KEY, build_command};
 use redis::{Cmd, RedisResult, Value};
-use schism_core::kv::Op;
-use schism_core::trace::HostId;
+use schism_trace::HostId;
+use schism_trace::kv::Op;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@
 
 use super::{RedisClient, TRIAL_KEY};
 use crate::clients::{StoreError, StoreInvocation};
-use schism_core::kv::{Op, Response};
+use schism_trace::kv::{Op, Response};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;

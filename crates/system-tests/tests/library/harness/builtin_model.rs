@@ -2,7 +2,7 @@
 
 use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
-use schism_core::run::Verdict;
+use schism_check_core::Verdict;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
 
 #[test]
 fn default_scenario_hits_two_millisecond_window() {
-    let mut scenario = schism_core::scenario::load("service").unwrap();
+    let mut scenario = schism_scenario::load("service").unwrap();
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 

@@ -4,8 +4,8 @@ use super::run_service;
 use schism::model::ConvergentModel;
 use schism::net::UdpSocket;
 use schism::prelude::*;
-use schism_core::run::Verdict;
-use schism_core::scenario::Scenario;
+use schism_check_core::Verdict;
+use schism_scenario::Scenario;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -205,7 +205,7 @@ fn key_value(bug: Bug) -> Gossip<KeyValue> {
 }
 
 fn scenario() -> Scenario {
-    schism_core::scenario::load("tests/library/harness/gossip.toml").unwrap()
+    schism_scenario::load("tests/library/harness/gossip.toml").unwrap()
 }
 
 #[track_caller]

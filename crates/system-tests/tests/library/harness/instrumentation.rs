@@ -2,8 +2,8 @@
 
 use super::{env_assignment, failure_output, run, run_service};
 use schism::prelude::*;
-use schism_core::check::CheckName;
-use schism_core::run::{RunOutcome, Verdict};
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::RunOutcome;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -77,7 +77,7 @@ impl Service for Instrumented {
             }
 
             // The trace shows whether the fault point has changed the host's random numbers.
-            host.record(schism_core::trace::EventKind::Sync {
+            host.record(schism_trace::EventKind::Sync {
                 writes: host.random() as u32,
             });
             host.sleep(Duration::from_millis(2)).await;
@@ -115,7 +115,7 @@ impl Service for Instrumented {
 impl SystemUnderTest for Instrumented {}
 
 fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
-    let scenario = schism_core::scenario::load("tests/library/harness/no-faults.toml").unwrap();
+    let scenario = schism_scenario::load("tests/library/harness/no-faults.toml").unwrap();
     run_service(service, &scenario, seed).outcome
 }
 

@@ -7,9 +7,9 @@
 use super::{failure_output, read_frame, run, run_service, serve, unwrapped, write_frame};
 use schism::host::HostId;
 use schism::prelude::*;
-use schism_core::kv::Command;
-use schism_core::run::Verdict;
+use schism_check_core::Verdict;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_trace::kv::Command;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -673,7 +673,7 @@ fn correct_store_passes_swarm() -> ReplicatedStore {
 
 #[test]
 fn default_scenario_finds_each_bug_within_twenty_seeds() {
-    let mut scenario = schism_core::scenario::load("service").unwrap();
+    let mut scenario = schism_scenario::load("service").unwrap();
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
 

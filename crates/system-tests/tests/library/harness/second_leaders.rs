@@ -2,11 +2,11 @@
 
 use super::{run_service, send_request, serve};
 use schism::prelude::*;
-use schism_core::check::CheckName;
-use schism_core::kv::Command;
-use schism_core::run::{CompletedRun, UnmetRequirement, Verdict};
-use schism_core::scenario::Scenario;
+use schism_check_core::{CheckName, Verdict};
+use schism_core::run::{CompletedRun, UnmetRequirement};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_scenario::Scenario;
+use schism_trace::kv::Command;
 use std::cell::RefCell;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 
 use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
-use schism_core::run::Verdict;
+use schism_check_core::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -205,7 +205,7 @@ impl Service for SlowStart {
     ) -> CallResult<<Self::Model as Model>::Ret> {
         println!(
             "called at {}",
-            schism_core::check::format_seconds(client.scenario_time())
+            schism_check_core::format_seconds(client.scenario_time())
         );
         self.0.call(client, call).await
     }
@@ -411,7 +411,7 @@ impl SystemUnderTest for Locks {}
 
 #[test]
 fn client_releases_lock_with_its_token() {
-    let scenario = schism_core::scenario::load("tests/library/harness/locks.toml").unwrap();
+    let scenario = schism_scenario::load("tests/library/harness/locks.toml").unwrap();
     let locks = Locks::default();
     let released = locks.released.clone();
 
@@ -456,7 +456,7 @@ impl SystemUnderTest for Sampler {}
 #[test]
 fn host_provides_seeded_random_numbers() {
     let samples = |seed| {
-        let scenario = schism_core::scenario::load("tests/library/harness/locks.toml").unwrap();
+        let scenario = schism_scenario::load("tests/library/harness/locks.toml").unwrap();
         let sampler = Sampler::default();
         let samples = sampler.samples.clone();
         run_service(sampler, &scenario, seed);

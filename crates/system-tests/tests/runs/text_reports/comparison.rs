@@ -3,12 +3,12 @@
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::compare::{compare, compare_runs};
+use schism_core::compare::{SystemComparison, compare, compare_runs};
 use schism_core::report::violation_text::format_certificates;
-use schism_core::run::{RunOptions, System, SystemComparison};
-use schism_core::scenario::Scenario;
+use schism_core::run::{RunOptions, System};
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_scenario::Scenario;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 use snapbox::{assert_data_eq, file};
 
@@ -47,7 +47,7 @@ fn compact_and_verbose_output_match_snapshots() {
 /// Returns the report for a variant of a short scenario that has two sites and two faults.
 fn small_text(systems: &[System], edit: impl FnOnce(&mut Scenario)) -> String {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/tests/scenarios/small.toml");
-    let mut scenario = schism_core::scenario::load(path).unwrap().prefer_fast();
+    let mut scenario = schism_scenario::load(path).unwrap().prefer_fast();
     edit(&mut scenario);
     compact_text(&compare(scenario, systems, 0, &RunOptions::default()).unwrap())
 }
@@ -128,7 +128,7 @@ fn excess_certificates_are_counted() {
 #[test]
 fn unmet_expectation_is_reported() {
     let mut run = passing_run();
-    run.spec.settings.expect.get_mut("raft").unwrap().safety = schism_core::scenario::ExpectedSafety::SplitBrain;
+    run.spec.settings.expect.get_mut("raft").unwrap().safety = schism_scenario::ExpectedSafety::SplitBrain;
 
     let comparison = compare_runs(vec![run]);
     assert!(!comparison.as_expected);

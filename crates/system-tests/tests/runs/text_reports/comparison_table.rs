@@ -1,9 +1,9 @@
 //! Tests of the table at the start of a comparison.
 
 use crate::fixtures::{failing_run, passing_run};
+use schism_check_core::{CheckName, Violation};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::check::{CheckName, Violation};
 use schism_core::compare::compare_runs;
 use schism_core::run::CompletedRun;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};

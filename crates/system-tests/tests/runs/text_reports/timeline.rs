@@ -2,8 +2,8 @@
 
 use crate::fixtures::{failing_run, passing_run};
 use schism_commands::report::text_timeline::render_timeline;
-use schism_core::trace::time::ScenarioTime;
-use schism_core::trace::{Event, EventKind, HostId};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId};
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 
 #[test]

@@ -1,18 +1,18 @@
 //! Tests of the status of faults, with traces and histories that are written by hand.
 
 use super::*;
-use crate::fault::schedule::IneffectiveFault;
-use crate::history::{History, Operation, OperationStatus};
-use crate::kv::{Key, Op, Response};
 use crate::plan::RunPlan;
-use crate::scenario::{RunSpec, Scenario};
-use crate::sim::SimulationSpec;
 use crate::systems::SystemCapabilities;
-use crate::trace::time::ScenarioTime;
-use crate::trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Role};
 use crate::verdict::inconclusive::fault_status::untested_kinds;
 use Cause::*;
 use FaultStatus::{Exercised, Supported};
+use schism_check_core::history::{History, Operation, OperationStatus};
+use schism_scenario::{RunSpec, Scenario};
+use schism_sim::fault::schedule::IneffectiveFault;
+use schism_sim::sim::SimulationSpec;
+use schism_trace::kv::{Key, Op, Response};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Role};
 use std::time::Duration;
 
 const CLUSTER: &str = r#"

@@ -5,12 +5,12 @@ use crate::systems::injected_bugs::raft::invariant_guards::{check_campaign, read
 use crate::systems::injected_bugs::raft::stale_caches::EntryCache;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, Membership, OptionalSend, RaftLogReader};
-use schism_core::host::{Host, lock};
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::state_types::{RaftPersistentState, RaftStateChange};
 use schism_kv::raft::type_config::{Entry, LogId, TypeConfig, Vote};
 use schism_kv::storage::state_types::LOGS_KEPT_AFTER_SNAPSHOT;
 use schism_kv::storage::write_queue::WriteQueue;
+use schism_sim::host::{Host, lock};
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;

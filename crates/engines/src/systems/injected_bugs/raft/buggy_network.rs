@@ -11,14 +11,14 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use schism_core::host::{Host, lock};
-use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::systems::wire_codec::{decode, encode};
-use schism_core::trace::MessageKind;
 use schism_kv::raft::messages::{Envelope, PostcardAdapter, VoteCall};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
 use schism_openraft_core::network::{AppendResults, PeerClient, pipeline};
+use schism_sim::host::{Host, lock};
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::MessageKind;
+use schism_trace::postcard_encoding::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::{Arc, Mutex};

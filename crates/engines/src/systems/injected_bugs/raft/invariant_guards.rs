@@ -3,14 +3,14 @@
 
 use openraft::raft::AppendEntriesRequest;
 use openraft::{OptionalSend, RaftLogReader};
-use schism_core::host::lock;
-use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::systems::wire_codec::decode;
-use schism_core::trace::{HostId, MessageKind};
 use schism_kv::raft::log_store::LogStore;
 use schism_kv::raft::messages::{Envelope, SnapshotRequest};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{Entry, LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
+use schism_sim::host::lock;
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::postcard_encoding::decode;
+use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;

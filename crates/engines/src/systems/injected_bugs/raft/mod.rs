@@ -21,15 +21,10 @@ use buggy_client_service::{BuggyService, LocalState};
 use buggy_log_store::BuggyLogStore;
 use buggy_network::BuggyNetwork;
 use buggy_state_machine::BuggyStateMachine;
-use schism_core::disk::block_device::MemoryDevice;
-use schism_core::host::{Host, lock};
-use schism_core::kv::{Key, Value};
-use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::row_database::{Database, DatabaseOpenError};
 use schism_core::systems::{
-    Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
+    Cluster, Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
-use schism_core::trace::{HostId, MessageKind};
 use schism_kv::raft::RaftCluster;
 use schism_kv::raft::client_requests::{RaftClientService, ReadMode};
 use schism_kv::raft::log_store::LogStore;
@@ -41,6 +36,12 @@ use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::state_types::{EngineTypes, Incarnation};
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::storage::{disk_layout, node_supervisor};
+use schism_sim::disk::block_device::MemoryDevice;
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, lock};
+use schism_sim::network::rpc_transport::RpcRequest;
+use schism_trace::kv::{Key, Value};
+use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;

@@ -1,8 +1,8 @@
 //! Log and value caches that are deliberately never invalidated.
 
-use schism_core::host::lock;
-use schism_core::kv::{Key, Value};
 use schism_kv::raft::type_config::Entry;
+use schism_sim::host::lock;
+use schism_trace::kv::{Key, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

@@ -13,8 +13,7 @@ macro_rules! include_sim {
 
 pub mod stores;
 
-pub use schism_scenario::*;
-
+use crate::{Recording, RunInput, Scenario, ScenarioError, name_suggestions, size_limits};
 use std::path::Path;
 
 macro_rules! embed {
