@@ -17,7 +17,7 @@
 //! A run is a pure function of a scenario, a system and a seed:
 //!
 //! ```
-//! use schism_core::run::{RunOptions, Verdict, run};
+//! use schism_core::{RunOptions, Verdict, run};
 //!
 //! let scenario = schism_scenario::load("split-brain")?;
 //! let verdict = |system| run(&scenario, system, 7, &RunOptions::default()).map(|run| run.outcome.verdict);
@@ -36,7 +36,7 @@ pub mod storage;
 use dual_primary::DualPrimaryCluster;
 use raft::RaftCluster;
 use raft::client_requests::ReadMode;
-use schism_core::run::{System, SystemDescriptor, SystemKind};
+use schism_core::{System, SystemDescriptor, SystemKind};
 
 /// The systems of this crate, in the order of the columns of a comparison.
 pub const SYSTEMS: [System; 3] = [RAFT, RAFT_LOCAL_READS, DUAL_PRIMARY];

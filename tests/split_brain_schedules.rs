@@ -4,7 +4,7 @@
 //! Cargo runs these tests only if the generated cases pass, so a bug that breaks all of them is explained only once.
 
 use schism_check_core::CheckName;
-use schism_core::run::RunOutcome;
+use schism_core::RunOutcome;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property::{
     FIRST_LEADER, Failure, ScenarioBuilder, Schedule, check_schedules, every_schedule, is_safe_and_recovers,

@@ -2,7 +2,7 @@
 
 use crate::run_expecting;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::System;
+use schism_core::System;
 use schism_kv::{RAFT, RAFT_LOCAL_READS};
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::FaultKind;

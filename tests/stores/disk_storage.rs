@@ -2,8 +2,8 @@
 //! rejected instead of overwritten.
 
 use schism_check_core::Verdict;
-use schism_core::run::{RunOptions, RunPlan, RunTarget, execute_target, run};
 use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
+use schism_core::{RunOptions, RunPlan, RunTarget, execute_target, run};
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
 use schism_kv::raft::type_config::TypeConfig;

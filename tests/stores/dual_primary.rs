@@ -1,7 +1,7 @@
 //! Tests that `dual-primary` is linearizable without faults, and suffers a split-brain during long partitions.
 
 use schism_check_core::CheckName;
-use schism_core::run::{CompletedRun, LivenessResult, RunOptions, run};
+use schism_core::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_kv::DUAL_PRIMARY;
 use schism_scenario::Scenario;
 use schism_sim::fault::schedule::MessageChaos;

@@ -14,7 +14,7 @@ mod regressions;
 mod witness;
 
 use schism_check_core::Verdict;
-use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_core::{CompletedRun, RunOptions, System, run};
 use schism_scenario::Scenario;
 
 /// Returns a scenario of six seconds with `faults`, which are TOML tables. n1 is the first leader, and a follower's timer

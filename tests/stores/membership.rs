@@ -3,7 +3,7 @@
 use crate::{run_expecting, scenario_with};
 use schism_check_core::Verdict;
 use schism_check_core::leader_tenures::tenures;
-use schism_core::run::{CompletedRun, LivenessResult};
+use schism_core::{CompletedRun, LivenessResult};
 use schism_kv::RAFT;
 use schism_sim::executor::process_table::StorageFailure;
 use schism_trace::time::ScenarioTime;

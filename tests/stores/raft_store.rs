@@ -7,7 +7,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError, StorageHelper};
 use schism_check_core::Verdict;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_core::systems::client_protocol::ClientReply;
 use schism_kv::RAFT;
 use schism_kv::kv::ApplyResult;

@@ -64,7 +64,7 @@ fn main() -> ExitCode {
 }
 
 fn register_systems() {
-    schism_engines::systems::register_systems();
+    schism_engines::register_systems();
     schism_node_protocol::register_program_systems();
     schism_system_file::register_systems();
 }

@@ -4,7 +4,7 @@
 #[path = "cli/exit.rs"]
 mod exit;
 
-use schism_core::run::System;
+use schism_core::System;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +20,7 @@ fn raft() -> System {
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft_rs() -> System {
-    schism_engines::systems::RAFT_RS
+    schism_engines::RAFT_RS
 }
 
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]

@@ -11,12 +11,12 @@ use super::{ParameterArgs, ScenarioArgs, SeedArg, SimArg, ensure_program_starts,
 use crate::report::system_comparison::ComparisonReport;
 use crate::{default_stores, hand_over};
 use clap::Args;
-use schism_core::compare::{SystemComparison, compare};
-use schism_core::report::html::render_html_report;
-use schism_core::report::recording_file::{recording_file_name, save_run};
-use schism_core::run::{System, SystemKind};
+use schism_core::{System, SystemKind};
 use schism_scenario::RunSettings;
 use schism_sim::sim::SimulatorKind;
+use schism_viewer::compare::{SystemComparison, compare};
+use schism_viewer::html::render_html_report;
+use schism_viewer::recording_file::{recording_file_name, save_run};
 use schism_viewer::{command_name, shell_quote};
 use std::path::PathBuf;
 

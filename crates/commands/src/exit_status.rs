@@ -2,7 +2,7 @@
 
 use super::warn::warn;
 use schism_check_core::Verdict;
-use schism_core::run::{ErrorClass, RunError};
+use schism_core::{ErrorClass, RunError};
 use schism_scenario::ScenarioError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::fmt;

@@ -5,12 +5,12 @@ use super::terminal::Terminal;
 use super::{default_stores, hand_over, load_input};
 use crate::report::Report;
 use clap::Args;
-use schism_core::report::text::TextBuilder;
-use schism_core::run::{System, SystemKind};
+use schism_core::{System, SystemKind};
 use schism_scenario::{ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
 use schism_sim::fault::kinds::FaultKind;
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::Highlight;
+use schism_viewer::text::TextBuilder;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

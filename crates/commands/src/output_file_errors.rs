@@ -4,7 +4,7 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::terminal::Terminal;
 use super::warn::warn;
-use schism_core::report::atomic_file::write_atomic;
+use schism_viewer::atomic_file::write_atomic;
 use std::path::Path;
 
 /// The hint that is printed when the recordings directory is not writable.

@@ -10,9 +10,9 @@ use super::terminal::Terminal;
 use super::{SimArg, load_input};
 use crate::report::partition_grid::{PartitionCell, PartitionGrid, PartitionRow};
 use clap::Args;
-use schism_core::compare::compare;
-use schism_core::run::RunOptions;
+use schism_core::RunOptions;
 use schism_sim::fault::enumeration::ScheduleBound;
+use schism_viewer::compare::compare;
 use std::path::PathBuf;
 
 /// Arguments of `schism partitions`.

@@ -5,12 +5,12 @@ use super::hand_over;
 use super::overwrite_guard::ensure_no_overwrite;
 use super::terminal::Terminal;
 use clap::Args;
-use schism_core::report::atomic_file::write_atomic;
-use schism_core::report::json_lines::to_json_line;
-use schism_core::run::System;
+use schism_core::System;
 use schism_scenario::size_limits::read_scenario_file;
-use schism_slides::{Deck, DeckError};
 use schism_trace::rng::seed_range::parse_seed;
+use schism_viewer::atomic_file::write_atomic;
+use schism_viewer::json_lines::to_json_line;
+use schism_viewer::slides::{Deck, DeckError};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 

@@ -1,12 +1,12 @@
 //! Saves and loads recordings, identifies the build that made them, and formats the commands that reproduce them.
 
 use super::exit_status::CliError;
-use schism_core::report::atomic_file::write_atomic;
-use schism_core::report::recording_file::{self, RecordedTrace};
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_scenario::is_system_file;
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_sim::sim::SimulatorKind;
+use schism_viewer::atomic_file::write_atomic;
+use schism_viewer::recording_file::{self, RecordedTrace};
 use schism_viewer::{command_name, shell_quote};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -13,7 +13,7 @@ use super::{SimArg, SystemArg, load_recording, recorded_system, run_options};
 use crate::report::replay_result::{ReplayEntry, ReplayVerdict, summarize_verdict};
 use clap::Args;
 use schism_check_core::Verdict;
-use schism_core::run::{RunOptions, System, execute, generate};
+use schism_core::{RunOptions, System, execute, generate};
 use schism_scenario::{Recording, RunSpec, is_system_file};
 use schism_trace::rng::seed_range::parse_seed;
 use schism_trace::time::ScenarioTime;

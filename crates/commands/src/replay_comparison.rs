@@ -4,13 +4,13 @@ use super::exit_status::CliError;
 use super::recording_files::build_id;
 use crate::report::replay_result::{Divergence, ReplayEntry, ReplayStatus};
 use schism_check_core::Verdict;
-use schism_core::report::recording_file::RecordedTrace;
-use schism_core::run::{CompletedRun, RunOptions, System, execute};
-use schism_core::runner::InProcessRunner;
-use schism_core::runner::vanished_failure::{Investigation, investigate};
+use schism_core::{CompletedRun, RunOptions, System, execute};
 use schism_scenario::system_names::split_parameters;
 use schism_scenario::{Recording, is_system_file};
+use schism_search::runner::InProcessRunner;
+use schism_search::runner::vanished_failure::{Investigation, investigate};
 use schism_viewer::event_format::describe_digest_mismatch;
+use schism_viewer::recording_file::RecordedTrace;
 use std::path::Path;
 
 /// A recording, and the way in which it is replayed.

@@ -9,11 +9,11 @@ use super::terminal::Terminal;
 use crate::report::{FailureReport, RunReport, log_text, text_timeline};
 use clap::Args;
 use schism_check_core::Verdict;
-use schism_core::report::event_log::event_log;
-use schism_core::report::html::render_html_report;
-use schism_core::report::recording_file;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_trace::HostId;
+use schism_viewer::event_log::event_log;
+use schism_viewer::html::render_html_report;
+use schism_viewer::recording_file;
 use std::path::{Path, PathBuf};
 
 /// The output options for a single run.

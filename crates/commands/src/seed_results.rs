@@ -6,11 +6,11 @@ use super::seed_runner::RunComparison;
 use crate::report::Report;
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
-use schism_core::report::text::TextBuilder;
-use schism_core::run::RunOutcome;
-use schism_core::sweep::{SeedClass, SeedReport};
+use schism_core::RunOutcome;
+use schism_search::sweep::{SeedClass, SeedReport};
 use schism_sim::host::program_output::wording;
 use schism_viewer::shell_quote;
+use schism_viewer::text::TextBuilder;
 use serde::Serialize;
 use std::collections::BTreeSet;
 

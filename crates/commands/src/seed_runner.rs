@@ -5,12 +5,11 @@
 //! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
-use schism_core::progress;
-use schism_core::run::{ErrorClass, RunError, RunOptions, System};
-use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
-use schism_core::sweep::worker_pool::WorkerPool;
-use schism_core::sweep::worker_process::WorkerError;
+use schism_core::{ErrorClass, RunError, RunOptions, System, progress};
 use schism_scenario::{Generator, RunSpec, is_system_file};
+use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
+use schism_search::sweep::worker_pool::WorkerPool;
+use schism_search::sweep::worker_process::WorkerError;
 use schism_trace::rng::seed_range::SeedRange;
 use std::time::Duration;
 
@@ -183,7 +182,7 @@ impl SeedRunner {
 mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
-    use schism_core::run::{SystemDescriptor, SystemKind};
+    use schism_core::{SystemDescriptor, SystemKind};
     use schism_scenario::DeclaredSystem;
     use schism_trace::digest::Digest;
 
@@ -254,7 +253,7 @@ mod tests {
                 .args(["-c", &script])
                 .env("BEFORE", &before)
                 .env("AFTER", &after);
-            schism_core::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
+            schism_search::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
         };
 
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);

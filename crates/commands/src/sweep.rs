@@ -19,19 +19,18 @@ use crate::sweep_results::ExpectedVerdict;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
 use indicatif::ProgressBar;
-use schism_core::compare::find_tolerance;
-use schism_core::plan::create_generator;
-use schism_core::report::atomic_file::write_atomic;
-use schism_core::report::recording_file;
-use schism_core::run::{ErrorClass, RunError, RunOptions, System, execute};
-use schism_core::runner::watchdog;
-use schism_core::sweep::{SweepControl, sweep};
+use schism_core::generator::create_generator;
+use schism_core::{ErrorClass, RunError, RunOptions, System, execute};
 use schism_scenario::recorded_inputs::hash_file;
 use schism_scenario::{Generator, RunInput};
+use schism_search::runner::{Runner, watchdog};
+use schism_search::sweep::{SweepControl, sweep};
 use schism_trace::digest;
 use schism_trace::rng::seed_range::SeedRange;
+use schism_viewer::atomic_file::write_atomic;
+use schism_viewer::compare::find_tolerance;
 use schism_viewer::terminal_style::pluralize;
-use schism_viewer::{command_name, shell_quote};
+use schism_viewer::{command_name, recording_file, shell_quote};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -105,7 +104,9 @@ impl SweepArgs {
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (input, system) = self.prepare()?;
         let workers = self.create_workers(system);
-        let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &workers)?;
+        let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &|spec| {
+            workers.measure(spec)
+        })?;
 
         // An enumeration has one seed for each schedule.
         if let Some(bound) = generator.schedule_bound() {

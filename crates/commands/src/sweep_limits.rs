@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use crate::sweep_results::log::ShardInfo;
 use clap::Args;
-use schism_core::sweep::SweepControl;
+use schism_search::sweep::SweepControl;
 use schism_trace::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard, ShardError, parse_seed};
 use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};

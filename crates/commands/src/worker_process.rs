@@ -7,9 +7,9 @@ use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
 use super::stop_signals::InterruptFlag;
 use schism_check_core::Verdict;
-use schism_core::run::{RunError, RunOptions, System};
-use schism_core::runner::{Capture, InProcessRunner, RunRequest, RunSummary};
-use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
+use schism_core::{RunError, RunOptions, System};
+use schism_search::runner::{Capture, InProcessRunner, RunRequest, RunSummary};
+use schism_search::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
 use std::process::Command;
 

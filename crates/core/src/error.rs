@@ -5,6 +5,7 @@ use schism_scenario::ScenarioError;
 use schism_scenario::shrink::{FailedCheck, Failure};
 use schism_sim::sim::{AbortCause, SimulationError};
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 
 /// An error that has prevented a run from completing. It keeps its class when it is sent to another process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -99,4 +100,11 @@ impl From<SimulationError> for RunError {
         };
         RunError::new(class, error)
     }
+}
+
+/// Extracts the message from a panic payload.
+pub fn panic_message(payload: &(dyn Any + Send)) -> String {
+    let text = payload.downcast_ref::<&str>().map(|text| (*text).to_string());
+    text.or_else(|| payload.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "panicked without a message".into())
 }

@@ -1,5 +1,4 @@
-//! A model of file contents and their durability across power loss. It is shared by the simulated disks and by the
-//! `schism-files` file system.
+//! What a disk keeps and loses when the power fails or a fault strikes.
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
@@ -10,9 +9,12 @@
 //! * [`faults`]: other disk faults and the operations that they affect.
 //! * [`keyed_random`]: the seeded randomness for torn writes.
 //! * [`time`]: the clock that orders changes.
+//! * `files` (Linux only): a file system on this model, which unmodified programs use through FUSE.
 
 pub mod crash_model;
 pub mod faults;
+#[cfg(target_os = "linux")]
+pub mod files;
 pub mod keyed_random;
 pub mod lost_data;
 pub mod sim_file;

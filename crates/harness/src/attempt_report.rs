@@ -3,9 +3,9 @@
 use schism_check_core::format_seconds;
 use schism_check_core::history::{History, Operation};
 use schism_core::clients::attempt_log::AttemptRecord;
-use schism_core::run::{CompletedRun, RunTarget};
 use schism_core::systems::OperationText;
 use schism_core::systems::client_protocol::ClientReply;
+use schism_core::{CompletedRun, RunTarget};
 use schism_trace::time::ScenarioTime;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};

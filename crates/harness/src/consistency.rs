@@ -2,7 +2,7 @@
 
 use schism_check::models::{Counter, CounterOp, KeyValue, PerKey, Register, Set, SetOp, SetResponse};
 use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::run::ModelChecker;
+use schism_core::ModelChecker;
 use schism_core::systems::PromisedConsistency;
 use schism_trace::HostId;
 use schism_trace::kv::{Op, Response, Value};

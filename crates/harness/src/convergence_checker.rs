@@ -7,7 +7,7 @@ use crate::service_traits::WorkloadModel;
 use schism_check_core::history::{History, Operation, OperationStatus};
 use schism_check_core::linearizability::verify::CertificateError;
 use schism_check_core::{Certificate, CheckName, SearchBudget, Violation};
-use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::{ModelCheckResult, ModelChecker};
 use schism_sim::host::lock;
 use schism_trace::HostId;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use schism_check_core::history::{History, Operation, OperationStatus};
 use schism_check_core::{SearchBudget, linearizability};
-use schism_core::run::{RunError, RunTarget};
+use schism_core::{RunError, RunTarget};
 
 /// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other
 /// writes. Returns `None` if duplicates do not explain the violation.

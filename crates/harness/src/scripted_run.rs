@@ -7,9 +7,8 @@ use crate::service_adapter::{ServiceCluster, TestInstance, adapt_service};
 use crate::service_traits::Service;
 use schism_check_core::history::{History, Operation};
 use schism_core::clients::ClientReport;
-use schism_core::run::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget};
-use schism_core::systems;
 use schism_core::verdict::checks::check_run;
+use schism_core::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget, systems};
 use schism_scenario::{
     Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
 };

@@ -5,9 +5,9 @@ use crate::failure_report::display_path;
 use crate::repro_command::repro_command;
 use crate::test_driver::TestDriver;
 use crate::test_settings::REPLAY_VAR;
-use schism_core::run::RunError;
-use schism_core::runner::{Capture, RunSummary, Runner};
+use schism_core::RunError;
 use schism_scenario::RunSpec;
+use schism_search::runner::{Capture, RunSummary, Runner};
 use std::path::Path;
 
 /// Executes the runs of a search, each in a process of its own. See [`TestSettings::run_search`](crate::TestSettings::run_search).

@@ -6,13 +6,12 @@ use crate::convergence_checker::{ConvergenceChecker, FinalReads};
 use crate::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use crate::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
 use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::compare::find_tolerance;
-use schism_core::run::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
 use schism_core::systems::client_protocol::ClientReply;
 use schism_core::systems::{
     AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ReconfigureFuture, ReconfigureRequest,
     SystemProperties, SystemUnderTest,
 };
+use schism_core::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, RunSpec, SweepTolerance};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
@@ -21,6 +20,7 @@ use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::kv::{self, Key};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
+use schism_viewer::compare::find_tolerance;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

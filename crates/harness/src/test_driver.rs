@@ -8,17 +8,17 @@ use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
 use crate::test_settings::{Isolation, JOBS_VAR, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_check_core::Verdict;
-use schism_core::plan::create_generator;
-use schism_core::run::{ErrorClass, RunError, UnmetRequirement};
-use schism_core::runner::vanished_failure::investigate;
-use schism_core::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism};
-use schism_core::shrink::TRIAL_CAPTURE;
-use schism_core::sweep::{
-    REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedTally, SweepControl, TallyRule, describe_uncovered, sweep,
-};
+use schism_core::generator::create_generator;
+use schism_core::{ErrorClass, RunError, UnmetRequirement};
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_scenario::shrink::FailedCheck;
 use schism_scenario::{Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance};
+use schism_search::runner::vanished_failure::investigate;
+use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism};
+use schism_search::shrink::TRIAL_CAPTURE;
+use schism_search::sweep::{
+    REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedTally, SweepControl, TallyRule, describe_uncovered, sweep,
+};
 use schism_trace::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -190,7 +190,9 @@ impl TestDriver {
         let jobs = jobs_from_env()?;
 
         let instance = (self.runner.factory)(self.input.settings())?;
-        let generator = create_generator(self.input.clone(), &*instance.target.cluster, self)?;
+        let generator = create_generator(self.input.clone(), &*instance.target.cluster, &|spec| {
+            self.measure(spec)
+        })?;
         let rule = self.tally_rule(&generator, instance, is_single_seed);
         let run_seed = self.prepare_seed_runner(&generator, seeds.iter().start, is_single_seed)?;
 

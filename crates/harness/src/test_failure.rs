@@ -2,10 +2,10 @@
 
 use crate::isolated_runner::RunDetails;
 use crate::test_settings::SAVE_VAR;
-use schism_core::run::RunError;
-use schism_core::sweep::SeedReport;
+use schism_core::RunError;
 use schism_scenario::ScenarioError;
 use schism_scenario::shrink::{FailedCheck, ShrinkResult};
+use schism_search::sweep::SeedReport;
 use std::path::PathBuf;
 
 /// The reason why a test failed.

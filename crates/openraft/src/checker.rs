@@ -6,7 +6,7 @@
 use crate::observations::{Observations, OperationResult, ReferenceResponse, StateSource};
 use schism_check_core::history::{History, Operation};
 use schism_check_core::{Certificate, CheckName, Finding, Seconds, Violation};
-use schism_core::run::ModelCheckResult;
+use schism_core::ModelCheckResult;
 use schism_openraft_core::debug_hash::{hash_text, sort_maps_and_sets};
 use schism_trace::HostId;
 use std::fmt::{self, Debug};

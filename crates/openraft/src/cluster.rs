@@ -10,13 +10,13 @@ use schism_check_core::CheckName;
 use schism_check_core::history::History;
 use schism_check_core::linearizability::SearchBudget;
 use schism_check_core::linearizability::verify::CertificateError;
-use schism_core::run::{ModelCheckResult, ModelChecker};
 use schism_core::systems::client_protocol::{ClientReply, send_reconfigure};
 use schism_core::systems::registry::SystemInstance;
 use schism_core::systems::{
     AttemptFuture, Cluster, ExecutorRequirement, Observability, OperationAttempt, OperationText, PromisedAvailability,
     PromisedConsistency, ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
+use schism_core::{ModelCheckResult, ModelChecker};
 use schism_openraft_core::settings::max_round_trip;
 use schism_scenario::{FaultAssumptions, RunSettings};
 use schism_sim::executor::host_task::ProcessFuture;

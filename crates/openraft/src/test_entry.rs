@@ -3,9 +3,8 @@
 use crate::application::Application;
 use crate::{cluster, commands};
 use proptest::test_runner::Config;
+use schism_core::generator::declared_system;
 use schism_core::metrics::situations::Situation;
-use schism_core::plan::declared_system;
-use schism_core::runner::Runner;
 use schism_disk::crash_model::CrashModel;
 use schism_harness::{SearchRunner, TestLocation, TestSettings};
 use schism_property::{
@@ -13,6 +12,7 @@ use schism_property::{
     is_safe_and_recovers, power_loss_schedules,
 };
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
+use schism_search::runner::Runner;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_viewer::terminal_style::wrap_text;
 use std::io::Write;

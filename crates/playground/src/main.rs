@@ -3,7 +3,7 @@
 
 use clap::Subcommand;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
-use schism_core::run::System;
+use schism_core::System;
 use schism_playground::cli::PlaygroundArgs;
 use schism_playground::engine::Engine;
 use std::process::ExitCode;

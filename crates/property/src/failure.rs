@@ -3,13 +3,13 @@
 use crate::scenario_builder::Schedule;
 use crate::tested_system::TestedSystem;
 use schism_check_core::CheckName;
-use schism_core::report::atomic_file::write_atomic;
-use schism_core::report::recording_file::recording_file_name;
-use schism_core::run::{ErrorClass, RunError, RunOutcome};
-use schism_core::runner::{Capture, RecordingPolicy, RunSummary, determinism};
-use schism_core::shrink::Shrinker;
+use schism_core::{ErrorClass, RunError, RunOutcome};
 use schism_scenario::shrink::{self, ShrinkLimits};
 use schism_scenario::{Recording, RunSpec};
+use schism_search::runner::{Capture, RecordingPolicy, RunSummary, determinism};
+use schism_search::shrink::Shrinker;
+use schism_viewer::atomic_file::write_atomic;
+use schism_viewer::recording_file::recording_file_name;
 use std::fmt;
 use std::path::PathBuf;
 

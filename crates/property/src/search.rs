@@ -9,8 +9,8 @@ use crate::tested_system::{TestedSystem, run_in_parallel};
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
 use schism_check_core::CheckName;
-use schism_core::run::{RunError, RunOutcome};
-use schism_core::runner::RunSummary;
+use schism_core::{RunError, RunOutcome};
+use schism_search::runner::RunSummary;
 use std::cell::RefCell;
 
 /// Returns a proptest configuration that runs `cases` cases. Environment variables such as `PROPTEST_CASES` and

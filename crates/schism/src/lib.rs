@@ -152,7 +152,7 @@ pub mod model {
 /// ```
 #[cfg(feature = "node-program")]
 pub mod node_program {
-    pub use schism_core::run::System;
+    pub use schism_core::System;
     pub use schism_node_protocol::{NodeService, program, program_with_service};
 }
 

@@ -4,7 +4,7 @@ use schism_check::models::{Queue, QueueOp, QueueResponse};
 use schism_check_core::history::{History, Operation, OperationStatus};
 use schism_check_core::linearizability::verify::{CertificateError, verify_model_violation};
 use schism_check_core::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
-use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::{ModelCheckResult, ModelChecker};
 use schism_harness::WorkloadModel;
 use schism_trace::kv::{Response, Value};
 use schism_trace::time::ScenarioTime;

@@ -7,11 +7,11 @@ use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
 use schism_check::models::KeyValue;
-use schism_core::run::{RunTarget, System, SystemError};
 use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism_core::systems::{
     Deployment, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
+use schism_core::{RunTarget, System, SystemError};
 use schism_harness::{
     CallRequest, CallResult, ClusterLayout, Consistency, PlaceholderDefinitions, Service, run_target_for_service,
 };

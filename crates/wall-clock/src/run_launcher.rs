@@ -8,11 +8,10 @@ use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
 use schism_check_core::CheckName;
-use schism_core::progress;
-use schism_core::run::{
-    CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement,
-};
 use schism_core::verdict::checks::check_run;
+use schism_core::{
+    CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement, progress,
+};
 use schism_harness::run_target_for_service;
 use schism_scenario::{RunSettings, RunSpec};
 use schism_sim::disk::linux_namespaces::sandboxed_command;

@@ -20,11 +20,10 @@ use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files::portable_scenario_arg;
 use schism_commands::{CliError, CommandStatus, SeedArg, Terminal};
-use schism_core::report::json_lines::to_json_line;
-use schism_core::run;
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_scenario::size_limits;
 use schism_viewer::command_name;
+use schism_viewer::json_lines::to_json_line;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text};
 use serde_json::json;
 use std::io::IsTerminal;
@@ -400,7 +399,7 @@ fn simulate(
     variants: impl Iterator<Item = &'static LessonVariant>,
     seed: u64,
     terminal: &Terminal,
-) -> Result<VariantComparison, run::RunError> {
+) -> Result<VariantComparison, schism_core::RunError> {
     let variants: Vec<_> = variants.collect();
     with_progress(terminal, variants.len(), |on_progress| {
         lessons::compare_with_progress(&*lesson_file.model, variants, seed, on_progress)

@@ -16,7 +16,7 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::{Period, timed_fault};
 use schism_check_core::history::OperationStatus;
-use schism_core::run::{CompletedRun, RunError, generate};
+use schism_core::{CompletedRun, RunError, generate};
 use schism_kv::RAFT;
 use schism_scenario::{RunSpec, Scenario, SiteConfig};
 use schism_sim::fault::kinds::Crash;

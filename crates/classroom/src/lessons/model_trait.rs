@@ -8,12 +8,12 @@ use super::raft_script::RaftScript;
 use super::text_template::TextValues;
 use super::validation_error::ValidationError;
 use schism_core::metrics::request_spans::RequestTimeline;
-use schism_core::run::{CompletedRun, RunError};
+use schism_core::{CompletedRun, RunError};
 use schism_scenario::{ScenarioError, TomlDocument};
 use schism_sim::fault::schedule::Fault;
-use schism_slides::truncate_run;
 use schism_trace::digest::Digest;
 use schism_trace::time::ScenarioTime;
+use schism_viewer::slides::truncate_run;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ops::RangeInclusive;
@@ -125,7 +125,7 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     /// Runs one variant.
     ///
     /// # Errors
-    /// Returns an error if the simulation cannot be run; see [`schism_core::run::run`].
+    /// Returns an error if the simulation cannot be run; see [`schism_core::run`].
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError>;
 }
 

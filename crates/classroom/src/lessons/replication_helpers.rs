@@ -9,7 +9,7 @@ use super::text_template::format_number;
 use schism_check_core::history::{Operation, OperationStatus};
 use schism_core::metrics::operation_spans;
 use schism_core::metrics::request_spans::RequestTimeline;
-use schism_core::run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
+use schism_core::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
 use schism_scenario::{RunSettings, RunSpec, Scenario, find_built_in};
 use schism_sim::fault::kinds::Partition;
 use schism_sim::fault::schedule::{Fault, Target};

@@ -8,9 +8,9 @@ use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
 use crate::report::student_submission::{Submission, parse_student_id};
-use schism_core::report::json_lines::to_json_line;
 use schism_playground::engine::{JsonSeed, build_target};
 use schism_viewer::command_name;
+use schism_viewer::json_lines::to_json_line;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

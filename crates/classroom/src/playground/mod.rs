@@ -14,7 +14,7 @@ use crate::lessons::raft_script::classroom_systems;
 use crate::report::case_study_view::CaseStudySteps;
 use error::RequestError;
 use lesson_api::LessonRequest;
-use schism_core::run::System;
+use schism_core::System;
 use schism_playground::engine::{Engine, Extension, JsonSeed};
 use serde::Deserialize;
 use std::error::Error;

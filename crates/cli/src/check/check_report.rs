@@ -3,8 +3,8 @@
 use schism_check_core::linearizability::Witness;
 use schism_check_core::linearizability::explain::TimelineDetail;
 use schism_commands::report::Report;
-use schism_core::report::text::TextBuilder;
 use schism_viewer::terminal_style::{pluralize, wrap_with_prefix};
+use schism_viewer::text::TextBuilder;
 use serde::{Serialize, Serializer};
 
 /// The report for one history. The serialized fields are public API (see docs/reference/command-line.md). The optional

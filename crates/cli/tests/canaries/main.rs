@@ -10,7 +10,7 @@ mod service;
 
 use schism_check_core::CheckName::{self, *};
 use schism_check_core::Verdict;
-use schism_core::run::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
+use schism_core::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
 use serde_json::Value as Json;
 use std::process::ExitStatus;
 

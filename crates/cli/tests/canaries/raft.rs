@@ -1,7 +1,7 @@
 //! A wrapper that plants a defect in the built-in Raft store.
 
 use crate::{Defect, GARBAGE, PERIOD};
-use schism_core::run::RunTarget;
+use schism_core::RunTarget;
 use schism_core::systems::client_protocol::ClientReply;
 use schism_core::systems::{AttemptFuture, Cluster, OperationAttempt, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;

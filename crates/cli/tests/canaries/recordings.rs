@@ -4,7 +4,7 @@ use crate::{Defect, Model, service};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
-use schism_core::run::{RunOptions, RunTarget, System, execute_target};
+use schism_core::{RunOptions, RunTarget, System, execute_target};
 use schism_scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 
@@ -108,7 +108,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
 fn system(name: &str) -> impl Fn(&RunSettings) -> RunTarget {
     static REGISTRATION: Once = Once::new();
     REGISTRATION.call_once(|| {
-        schism_engines::systems::register_systems();
+        schism_engines::register_systems();
         schism_node_protocol::register_program_systems();
         schism_system_file::register_systems();
     });

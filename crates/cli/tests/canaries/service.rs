@@ -2,7 +2,7 @@
 
 use crate::{Defect, GARBAGE, PERIOD};
 use schism::prelude::*;
-use schism_core::run::RunTarget;
+use schism_core::RunTarget;
 use schism_harness::run_target_for_service;
 use schism_scenario::RunSettings;
 use schism_sim::host::lock;

@@ -87,9 +87,9 @@ fn exit_code_reflects_result() {
 
 #[test]
 fn scenario_expectations_name_known_systems() {
-    schism_engines::systems::register_systems();
+    schism_engines::register_systems();
     for (name, text) in schism_scenario::built_in_sources() {
-        schism_scenario::RunInput::parse(name, text, Some(&schism_core::run::System::names())).unwrap();
+        schism_scenario::RunInput::parse(name, text, Some(&schism_core::System::names())).unwrap();
     }
 }
 

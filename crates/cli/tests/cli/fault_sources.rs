@@ -3,11 +3,11 @@
 use super::test_dir::{TestDir, assert_mentions};
 use crate::exit;
 use schism_check_core::Verdict;
-use schism_core::run::{RunError, RunOptions, System, generate};
-use schism_core::runner::InProcessRunner;
-use schism_core::shrink::Shrinker;
+use schism_core::{RunError, RunOptions, System, generate};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::{DeclaredSystem, Generator, Measurement, Recording, RunSpec, Scenario, load, load_recording};
+use schism_search::runner::InProcessRunner;
+use schism_search::shrink::Shrinker;
 use schism_sim::fault::kinds::{Crash, FaultKindId};
 use schism_sim::fault::schedule::{Fault, Origin};
 use schism_sim::fault::trigger::{Trigger, TriggerEvent};

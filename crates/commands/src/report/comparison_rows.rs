@@ -3,11 +3,11 @@
 use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
 use schism_check_core::leader_tenures::{acks_during_overlaps, overlaps};
 use schism_check_core::{CheckName, Verdict, format_seconds};
-use schism_core::compare::{has_expectation, unmet_expectations};
-use schism_core::report::availability::{
+use schism_core::{CompletedRun, PropertyStatus, WriteOutage};
+use schism_viewer::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
-use schism_core::run::{CompletedRun, PropertyStatus, WriteOutage};
+use schism_viewer::compare::{has_expectation, unmet_expectations};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_name, wrap_text};
 use schism_viewer::text_table::{Column, TextCell, format_rows};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Formats the kinds of fault as a list for the terminal. A test generates the table in `docs/reference/faults.md`.
 
 use super::report_trait::Report;
-use schism_core::report::text::TextBuilder;
 use schism_sim::fault::definition::FaultDescriptor;
 use schism_sim::fault::kinds::{FaultCatalogueEntry, FaultKind};
+use schism_viewer::text::TextBuilder;
 
 impl Report for FaultCatalogueEntry {
     const KIND: &str = "fault_kind";

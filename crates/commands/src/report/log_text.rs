@@ -2,7 +2,7 @@
 
 use schism_check_core::format_seconds;
 use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_core::report::event_log::{LogEntry, LogKind};
+use schism_viewer::event_log::{LogEntry, LogKind};
 use schism_viewer::terminal_style::{Highlight, TerminalStyle};
 
 /// Formats an entry. The attempts that a violation cites are marked with `>`.

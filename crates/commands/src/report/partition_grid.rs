@@ -3,11 +3,11 @@
 use super::report_trait::Report;
 use schism_check_core::leader_tenures::tenures;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::report::text::TextBuilder;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_sim::fault::schedule::{FaultKind, Target};
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
+use schism_viewer::text::TextBuilder;
 use schism_viewer::text_table::{Column, TextCell, format_rows};
 use serde::Serialize;
 

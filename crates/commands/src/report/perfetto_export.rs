@@ -5,7 +5,7 @@
 //! receiver's. Times are in simulated microseconds.
 
 use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use schism_viewer::event_format::format_event;

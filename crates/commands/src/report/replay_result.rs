@@ -2,11 +2,11 @@
 
 use super::report_trait::Report;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::report::text::TextBuilder;
-use schism_core::run::RunOutcome;
-use schism_core::runner::vanished_failure::OtherSchedules;
+use schism_core::RunOutcome;
 use schism_scenario::{RecordedVerdict, Recording};
+use schism_search::runner::vanished_failure::OtherSchedules;
 use schism_viewer::terminal_style::{Highlight, pluralize};
+use schism_viewer::text::TextBuilder;
 use serde::Serialize;
 
 /// The number of changed inputs that the text lists. Another release of Python changes hundreds.

@@ -1,8 +1,7 @@
 //! The [`Report`] trait, which renders a command's result as text or JSON.
 
-use schism_core::report::json_lines;
-use schism_core::report::text::TextBuilder;
-use schism_viewer::TerminalStyle;
+use schism_viewer::text::TextBuilder;
+use schism_viewer::{TerminalStyle, json_lines};
 use serde::Serialize;
 
 /// A command's result that can be rendered as text or as a JSON line. Its serialized fields are public API (see

@@ -4,17 +4,15 @@ use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_
 use super::report_trait::Report;
 use schism_check_core::history::text_escaping::escape_control_chars;
 use schism_check_core::{CheckName, Verdict, format_seconds};
-use schism_core::report::availability::{
+use schism_core::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
+use schism_search::sweep::group_by_reason;
+use schism_viewer::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
-use schism_core::report::failure::{
-    summarize_exit, write_failure, write_metric, write_simulator_limits, write_verdict,
-};
-use schism_core::report::text::TextBuilder;
-use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
-use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
-use schism_core::sweep::group_by_reason;
+use schism_viewer::failure::{summarize_exit, write_failure, write_metric, write_simulator_limits, write_verdict};
 use schism_viewer::terminal_style::{Highlight, pluralize};
+use schism_viewer::text::TextBuilder;
+use schism_viewer::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
 use std::fmt::Display;

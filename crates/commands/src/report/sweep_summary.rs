@@ -6,10 +6,10 @@ use crate::CommandStatus;
 use crate::sweep_results::{EnumerationProgress, SweepSummary, SymptomGroup};
 use schism_check_core::Verdict;
 use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_core::report::text::{TextBuilder, simulator_suffix};
-use schism_core::sweep::{SeedClass, SeedTally, describe_uncovered};
 use schism_scenario::SystemProfile;
+use schism_search::sweep::{SeedClass, SeedTally, describe_uncovered};
 use schism_viewer::terminal_style::{Highlight, pluralize};
+use schism_viewer::text::{TextBuilder, simulator_suffix};
 
 /// The column at which the values of the summary start.
 const VALUE_COLUMN: usize = 15;

@@ -6,13 +6,13 @@ use super::report_trait::Report;
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
 use schism_check_core::{CheckName, format_seconds};
-use schism_core::compare::{
+use schism_core::{CompletedRun, ConcurrentLeaders, RunOutcome, WriteResponse};
+use schism_viewer::compare::{
     OperationDifference, SystemComparison, has_expectation, resolved_role_targets, unmet_expectations,
 };
-use schism_core::report::text::{TextBuilder, simulator_suffix, split_certificate};
-use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
-use schism_core::run::{CompletedRun, ConcurrentLeaders, RunOutcome, WriteResponse};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text};
+use schism_viewer::text::{TextBuilder, simulator_suffix, split_certificate};
+use schism_viewer::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ impl Report for ComparisonReport<'_> {
     /// Renders every outcome, followed by the comparison itself.
     fn to_json(&self) -> String {
         let outcomes = self.comparison.runs.iter().map(|run| RunReport(run).to_json() + "\n");
-        outcomes.collect::<String>() + &schism_core::report::json_lines::to_json_line(Self::KIND, self)
+        outcomes.collect::<String>() + &schism_viewer::json_lines::to_json_line(Self::KIND, self)
     }
 }
 

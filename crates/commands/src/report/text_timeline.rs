@@ -2,7 +2,7 @@
 
 use schism_check_core::CheckName;
 use schism_check_core::leader_tenures::{LeaderTenure, tenures};
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};

@@ -6,10 +6,10 @@
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
-use schism_core::run::{ErrorClass, RunOutcome};
-use schism_core::sweep::REPLACEMENT_OFFSET;
+use schism_core::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
+use schism_search::sweep::REPLACEMENT_OFFSET;
 use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
@@ -477,8 +477,8 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
 mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
-    use schism_core::report::json_lines;
     use schism_trace::digest;
+    use schism_viewer::json_lines;
 
     fn header_for(seeds: Range<u64>) -> LogHeader {
         test_header(seeds.start, seeds.end - seeds.start)

@@ -171,9 +171,9 @@ mod tests {
     use super::*;
     use crate::sweep_results::log::{AbortedSeed, test_header};
     use crate::test_fixtures::passing_outcome;
-    use schism_core::report::json_lines;
-    use schism_core::run::{ErrorClass, RunOutcome};
+    use schism_core::{ErrorClass, RunOutcome};
     use schism_trace::digest;
+    use schism_viewer::json_lines;
 
     fn shard(shard: SeedShard, total: u64) -> LogHeader {
         let part = ShardInfo {

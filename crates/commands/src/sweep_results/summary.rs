@@ -3,9 +3,9 @@
 use super::log::{AbortedSeed, LogHeader};
 use crate::CommandStatus;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
-use schism_core::sweep::{SeedReport, SeedTally, TallyRule};
+use schism_core::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
 use schism_scenario::CoveragePoint;
+use schism_search::sweep::{SeedReport, SeedTally, TallyRule};
 use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::sim::SimulatorKind;
@@ -374,8 +374,8 @@ mod tests {
     use crate::sweep_results::log::test_header;
     use crate::test_fixtures::{self, split_brain_outcome};
     use schism_check_core::Violation;
-    use schism_core::report::text::TextBuilder;
     use schism_viewer::terminal_style::TerminalStyle;
+    use schism_viewer::text::TextBuilder;
 
     fn aborted(cause: ErrorClass) -> AbortedSeed {
         AbortedSeed {

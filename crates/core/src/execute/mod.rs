@@ -4,12 +4,14 @@ mod certificate_hint;
 mod failure_detection;
 
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
-use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
+use crate::panic_message;
 use crate::systems::{ExecutorRequirement, SystemProperties};
 use crate::verdict::{checks, process_failures};
+use crate::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
 use schism_scenario::{HostSettings, RunSpec};
 use schism_sim::sim::{SimulationError, SimulatorKind, simulate_while};
 use std::borrow::Cow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 /// The ways in which a caller can take part in a run.
@@ -34,6 +36,16 @@ pub struct RunHooks<'a> {
 /// Panics if the system under test panics outside its nodes' processes.
 pub fn execute(spec: &RunSpec, system: System, options: &RunOptions) -> Result<CompletedRun, RunError> {
     execute_with_hooks(spec, system, options, RunHooks::default())
+}
+
+/// Like [`execute`], but does not panic.
+///
+/// # Errors
+/// Returns an error if [`execute`] returns one or panics.
+pub fn execute_catching_panics(spec: &RunSpec, system: System, options: &RunOptions) -> Result<CompletedRun, RunError> {
+    // Runs share no state, so a panic cannot affect later runs.
+    catch_unwind(AssertUnwindSafe(|| execute(spec, system, options)))
+        .unwrap_or_else(|payload| Err(RunError::new(ErrorClass::Panicked, panic_message(payload.as_ref()))))
 }
 
 /// Like [`execute`], but lets the caller take part through `hooks`.

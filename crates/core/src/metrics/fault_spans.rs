@@ -7,15 +7,17 @@ use std::collections::BTreeMap;
 
 /// The time during which a fault was active.
 #[derive(Clone, Copy)]
-pub(crate) struct FaultSpan {
+pub struct FaultSpan {
+    /// When the fault started.
     pub from: ScenarioTime,
     /// `ScenarioTime::NEVER` if the fault never ended.
     pub until: ScenarioTime,
+    /// The nodes that its role targets, such as `@leader`, named.
     pub role_holders: RoleHolders,
 }
 
 /// Returns the spans of the faults that started, keyed by schedule index.
-pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
+pub fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
     let mut spans = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
@@ -44,6 +46,6 @@ pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
 }
 
 /// Returns the nodes that held the roles when `fault` started, or none if it did not start.
-pub(crate) fn role_holders(spans: &BTreeMap<usize, FaultSpan>, fault: usize) -> RoleHolders {
+pub fn role_holders(spans: &BTreeMap<usize, FaultSpan>, fault: usize) -> RoleHolders {
     spans.get(&fault).map(|span| span.role_holders).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! Counters and availability metrics, computed from a run's trace, history and schedule.
 
 pub(crate) mod coverage_counts;
-pub(crate) mod fault_spans;
+pub mod fault_spans;
 mod history_coverage_points;
 pub mod operation_spans;
 pub mod request_spans;
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = schism_scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
+        let plan = crate::RunPlan::new(&scenario.generate(SEED).unwrap());
         let ended = ScenarioTime::from_secs(8);
 
         let rows = availability(&scenario.settings, &plan, &History::default(), Some(ended));
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
         let scenario = schism_scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
+        let plan = crate::RunPlan::new(&scenario.generate(SEED).unwrap());
         let script = &plan.load.script;
 
         let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn operations_are_counted_for_the_periods_of_the_faults() {
         let scenario = schism_scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
+        let plan = crate::RunPlan::new(&scenario.generate(SEED).unwrap());
 
         let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);
 

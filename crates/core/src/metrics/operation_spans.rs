@@ -5,7 +5,7 @@
 //! that request was sent is attributed to failed attempts.
 
 use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
-use crate::run::CompletedRun;
+use crate::CompletedRun;
 use schism_check_core::history::{Operation, OperationStatus};
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;

@@ -1,7 +1,7 @@
 //! The effects of faults, and the situations in which the rules of Raft matter. A test that rarely reached one might pass
 //! even if the corresponding rule were missing.
 
-use crate::run::CompletedRun;
+use crate::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
 use schism_scenario::CoveragePoint;
 use schism_sim::executor::process_table::StorageFailure;

@@ -548,7 +548,7 @@ impl Connectivity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::RunPlan;
+    use crate::RunPlan;
     use schism_scenario::Scenario;
     use schism_trace::{Event, KeyScope, Role};
     use std::ops::Range;

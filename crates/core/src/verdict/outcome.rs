@@ -82,13 +82,13 @@ impl CompletedRun {
 
     /// Describes the response to an acknowledged `operation` of a model other than the key-value store, for which the
     /// history holds only a placeholder. Returns `None` for a key-value store.
-    pub(crate) fn describe_model_response(&self, operation: &Operation) -> Option<&str> {
+    pub fn describe_model_response(&self, operation: &Operation) -> Option<&str> {
         let response = self.responses.get(&operation.id).map_or("ok", String::as_str);
         self.requests.contains_key(&operation.id).then_some(response)
     }
 
     /// Returns the node to which each operation was first sent, by operation ID.
-    pub(crate) fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
+    pub fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
         self.attempts
             .iter()
             .rev()

@@ -99,7 +99,7 @@ impl PropertyTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::UnmetRequirement;
+    use crate::UnmetRequirement;
 
     #[test]
     fn violation_overrides_a_reason_and_a_reason_overrides_evidence() {

@@ -4,7 +4,7 @@ use super::grade_state::{GradeState, GradingProblem};
 use crate::course::{CourseStep, TomlError};
 use schism_commands::CliError;
 use schism_commands::recording_files::RECORDINGS_DIR;
-use schism_core::run::System;
+use schism_core::System;
 use schism_node_protocol::{NodeProtocol, program_system};
 use serde::Deserialize;
 use std::collections::BTreeMap;

@@ -3,11 +3,11 @@
 use super::diagnosis::Diagnosis;
 use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
 use schism_check_core::CheckName;
-use schism_core::run::{CompletedRun, RunError};
-use schism_core::runner::RunSummary;
-use schism_core::shrink::{TRIAL_CAPTURE, to_trial};
+use schism_core::{CompletedRun, RunError};
 use schism_scenario::RunSpec;
 use schism_scenario::shrink::{self, Failure, ShrinkLimits, ShrinkOracle, TrialResult};
+use schism_search::runner::RunSummary;
+use schism_search::shrink::{TRIAL_CAPTURE, to_trial};
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};

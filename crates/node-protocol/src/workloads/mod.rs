@@ -19,7 +19,7 @@ use schism_check_core::linearizability::verify::CertificateError;
 use schism_check_core::{
     Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds,
 };
-use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::{ModelCheckResult, ModelChecker};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use serde::de::DeserializeOwned;

@@ -7,7 +7,7 @@ use super::{GameState, RoundPhase, Store};
 use crate::class::shared_class::SharedClass;
 use schism_check_core::history::Operation;
 use schism_core::clients::InteractiveCustomers;
-use schism_core::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
+use schism_core::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
 use schism_scenario::Scenario;
 use schism_sim::fault::kinds::{Crash, Partition};
 use schism_sim::fault::schedule::{FaultKind, Target};

@@ -226,7 +226,7 @@ fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: 
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/page/{name}"), get(module));
     }
-    for &(name, text) in schism_slides::SCRIPT_MODULES {
+    for &(name, text) in schism_viewer::slides::SCRIPT_MODULES {
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/slides/{name}"), get(module));
     }

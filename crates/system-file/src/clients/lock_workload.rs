@@ -9,7 +9,7 @@ use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocatio
 use schism_check_core::history::History;
 use schism_check_core::linearizability::verify::CertificateError;
 use schism_check_core::{CheckName, SearchBudget};
-use schism_core::run::{ModelCheckResult, ModelChecker};
+use schism_core::{ModelCheckResult, ModelChecker};
 use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::kv::Response;

@@ -2,7 +2,7 @@
 
 use crate::scenarios::Draft;
 use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_core::systems::client_protocol::ClientReply;
 use schism_trace::kv::{Op, Response};
 use schism_trace::{EventKind, KeyScope, Role};

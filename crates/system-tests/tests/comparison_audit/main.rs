@@ -25,11 +25,11 @@ use rules::Audit;
 use scenarios::{Draft, drafts};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::compare::compare;
-use schism_core::run::RunOptions;
+use schism_core::RunOptions;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::Scenario;
 use schism_viewer::TerminalStyle;
+use schism_viewer::compare::compare;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

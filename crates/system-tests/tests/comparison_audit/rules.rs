@@ -5,7 +5,7 @@ use crate::output::{Output, Row, named_nodes, times_ms};
 use crate::registers::Register;
 use crate::scenarios::{DEADLINE_MS, Draft, Purpose, TIMEOUT_MS, site_name};
 use schism_check_core::history::Operation;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_core::systems::client_protocol::ClientReply;
 use schism_trace::EventKind;
 use schism_trace::kv::{Key, Response};

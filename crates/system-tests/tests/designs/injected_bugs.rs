@@ -2,8 +2,8 @@
 
 use crate::runs::{assert_passes, run_seed};
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{RunOptions, execute, generate};
-use schism_engines::systems::injected_bugs::Bug;
+use schism_core::{RunOptions, execute, generate};
+use schism_engines::injected_bugs::Bug;
 use schism_kv::RAFT;
 use schism_scenario::{load, load_input};
 use schism_sim::fault::kinds::{Crash, DiskErrors};
@@ -67,7 +67,7 @@ fn names_only_own_code(description: &str) -> bool {
 /// destroyed committed entries, one of openraft's debug assertions can still be the first to notice.
 #[test]
 fn injected_bugs_do_not_panic_the_engine() {
-    schism_engines::systems::register_systems();
+    schism_engines::register_systems();
     let scenario = load(SCENARIO).unwrap().prefer_fast();
 
     for (system, seed) in [

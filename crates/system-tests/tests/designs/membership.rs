@@ -2,8 +2,8 @@
 
 use crate::runs::{assert_passes, run_seed};
 use schism_check_core::CheckName;
-use schism_core::run::CompletedRun;
-use schism_engines::systems::RAFT_RS;
+use schism_core::CompletedRun;
+use schism_engines::RAFT_RS;
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::Membership;
 use schism_trace::{EventKind, HostId};

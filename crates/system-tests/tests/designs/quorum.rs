@@ -2,10 +2,10 @@
 
 use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_nemesis};
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, RunOptions, UnmetRequirement, execute};
 use schism_core::systems::Deployment;
-use schism_engines::systems::QUORUM;
-use schism_engines::systems::quorum::{QuorumCluster, QuorumRules};
+use schism_core::{CompletedRun, RunOptions, UnmetRequirement, execute};
+use schism_engines::QUORUM;
+use schism_engines::quorum::{QuorumCluster, QuorumRules};
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::{FaultKindId, Isolate};
 use schism_sim::fault::schedule::Fault;

@@ -1,11 +1,11 @@
 //! Tests that the stored recordings of injected bugs still replay with the same verdict.
 
-use schism_core::run::{RunOptions, execute};
+use schism_core::{RunOptions, execute};
 use schism_scenario::load_recording;
 
 #[test]
 fn recordings_replay_with_recorded_verdict() {
-    schism_engines::systems::register_systems();
+    schism_engines::register_systems();
     for name in ["chaos-raft-amnesia-14-shrunk", "refused-after-append"] {
         let recording = load_recording(format!("tests/designs/recordings/{name}.toml")).unwrap();
         let system = recording.system.parse().unwrap();

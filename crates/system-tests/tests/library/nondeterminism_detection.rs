@@ -3,9 +3,8 @@
 
 use crate::harness::spawn_drop_recorders;
 use schism::host::Host;
+use schism_core::RunPlan;
 use schism_core::clients::ClusterSimulation;
-use schism_core::run::RunPlan;
-use schism_core::runner::determinism;
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_core::systems::{
     Cluster, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities,
@@ -13,6 +12,7 @@ use schism_core::systems::{
 };
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use schism_scenario::Scenario;
+use schism_search::runner::determinism;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_sim::sim::simulate;

@@ -2,7 +2,7 @@
 
 use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, RunOptions, run};
+use schism_core::{CompletedRun, RunOptions, run};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
 use schism_trace::{EventKind, HostId};
 use std::fs::{self, Permissions};

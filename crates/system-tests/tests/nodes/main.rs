@@ -9,7 +9,7 @@ mod test_attribute;
 mod untested_requests;
 
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
+use schism_core::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
 use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
 use schism_scenario::Scenario;

@@ -2,10 +2,10 @@
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
 use schism_check_core::{CheckName, Verdict};
-use schism_core::compare::compare_runs;
-use schism_core::report::violation_text::describe_system_difference;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
 use schism_node_protocol::NodeService;
+use schism_viewer::compare::compare_runs;
+use schism_viewer::violation_text::describe_system_difference;
 
 fn run_code(scenario: &str, service: NodeService, code: &str) -> CompletedRun {
     let (_dir, command) = write_python_program(code);

@@ -2,7 +2,7 @@
 
 use schism_check_core::history::Operation;
 use schism_core::clients::InteractiveCustomers;
-use schism_core::run::{RunHooks, RunOptions, execute_with_hooks, generate, run};
+use schism_core::{RunHooks, RunOptions, execute_with_hooks, generate, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::game::players::{EAST, WEST};
 use schism_playground::game::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};

@@ -3,11 +3,11 @@
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run, scenario};
 use schism_check_core::history::OperationStatus;
 use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
-use schism_core::plan::generate_for_all;
-use schism_core::run::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
+use schism_core::generator::generate_for_all;
+use schism_core::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
+use schism_viewer::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
 use std::time::Duration;
 
 /// Compares a passing run with a copy in which operations 115, 167 and 190 have an unknown outcome.
@@ -173,7 +173,7 @@ fn availability_outside_its_bounds_is_reported() {
 #[test]
 fn tolerance_applies_to_systems_that_inherit_expectations() {
     // `raft-rs` inherits from `raft`, which is found only if the system is registered.
-    System::register([schism_engines::systems::RAFT_RS]);
+    System::register([schism_engines::RAFT_RS]);
     let mut scenario = scenario();
     let mut outcome = RunOutcome {
         system: "raft-rs".into(),

@@ -1,6 +1,6 @@
 //! Tests the check that a connected majority serves requests.
 
-use schism_core::run::{LivenessResult, RunOptions, run};
+use schism_core::{LivenessResult, RunOptions, run};
 use schism_kv::RAFT;
 use schism_scenario::Scenario;
 

@@ -189,12 +189,12 @@ fn faults_roles_states_and_results_are_described() {
 /// Every placeholder in an event's description must refer to a field of that event.
 #[test]
 fn event_descriptions_have_no_unresolved_fields() {
-    let options = schism_core::run::RunOptions::default();
+    let options = schism_core::RunOptions::default();
     let mut kinds = std::collections::BTreeSet::new();
 
     for (scenario, system) in [("every-fault", schism_kv::RAFT), ("chaos", schism_kv::DUAL_PRIMARY)] {
         let scenario = schism_scenario::load(scenario).unwrap();
-        let trace = schism_core::run::run(&scenario, system, 3, &options).unwrap().trace;
+        let trace = schism_core::run(&scenario, system, 3, &options).unwrap().trace;
         for event in &trace.events {
             let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");
@@ -216,6 +216,6 @@ fn violation_without_a_time_is_logged_exactly_at_the_end_of_the_run() {
     // The nearest `f64` is slightly smaller.
     run.outcome.simulated_s = 64.1;
 
-    let log = schism_core::report::event_log::event_log(&run);
+    let log = schism_viewer::event_log::event_log(&run);
     assert_eq!(log.last().unwrap().time, ScenarioTime::from_millis(64_100));
 }

@@ -2,11 +2,11 @@
 
 use crate::fixtures;
 use schism_check_core::{Certificate, CheckName, Violation};
-use schism_core::report::event_log::event_log;
-use schism_core::report::explanation::Explanation;
-use schism_core::run::{CompletedRun, RunOptions, run};
+use schism_core::{CompletedRun, RunOptions, run};
 use schism_kv::{DUAL_PRIMARY, RAFT, RAFT_LOCAL_READS};
 use schism_scenario::{Scenario, load};
+use schism_viewer::event_log::event_log;
+use schism_viewer::explanation::Explanation;
 
 #[test]
 fn passing_run_has_no_explanation() {

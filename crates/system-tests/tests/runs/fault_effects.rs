@@ -2,8 +2,8 @@
 
 use crate::fixtures::replay;
 use schism_check_core::Verdict;
-use schism_core::run::{CompletedRun, RunOptions, run};
-use schism_engines::systems::PRIMARY_BACKUP_ASYNC;
+use schism_core::{CompletedRun, RunOptions, run};
+use schism_engines::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
 use schism_scenario::{CoveragePoint, Scenario, load};
 use schism_sim::fault::kinds::{DiskErrors, Membership};
@@ -240,7 +240,7 @@ fn assert_only_follower_is_unreachable(faults: &[&str]) {
     );
 
     // Each fault lists the leader, and then the follower.
-    let targets = schism_core::compare::resolved_role_targets(&run);
+    let targets = schism_viewer::compare::resolved_role_targets(&run);
     let leader = &targets[0].host;
     assert_ne!(leader, "n1");
     for pair in targets.chunks(2) {

@@ -1,9 +1,9 @@
 //! Runs shared by several tests. Each is computed only once.
 
-use schism_core::compare::{SystemComparison, compare};
-use schism_core::run::{CompletedRun, RunOptions, System, execute};
+use schism_core::{CompletedRun, RunOptions, System, execute};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::{Recording, Scenario, load};
+use schism_viewer::compare::{SystemComparison, compare};
 use std::sync::LazyLock;
 
 /// The comparison of `raft` and `dual-primary` in [`scenario`] with seed 7.

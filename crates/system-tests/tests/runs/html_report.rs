@@ -1,10 +1,10 @@
 //! Tests of the HTML report and its summary.
 
 use crate::fixtures::{self, SPLIT_BRAIN};
-use schism_core::compare::compare_runs;
-use schism_core::report::html::render_html_report;
-use schism_core::run::RunOutcome;
+use schism_core::RunOutcome;
 use schism_scenario::{ExpectedSafety, Scenario};
+use schism_viewer::compare::compare_runs;
+use schism_viewer::html::render_html_report;
 use schism_viewer::html_page::csp_hash_source;
 
 fn render_sample(title: &str) -> String {

@@ -1,7 +1,7 @@
 //! Tests that a run is inconclusive if its faults had no effect.
 
 use schism_check_core::Verdict;
-use schism_core::run::{RunOptions, RunOutcome, run};
+use schism_core::{RunOptions, RunOutcome, run};
 use schism_kv::RAFT;
 use schism_scenario::Scenario;
 

@@ -1,7 +1,7 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
 use schism_check_core::CheckName;
-use schism_core::run::{RunOptions, execute, generate};
+use schism_core::{RunOptions, execute, generate};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::RunInput;
 

@@ -2,8 +2,8 @@
 
 use crate::fixtures;
 use schism_check_core::{Certificate, CheckName, Verdict};
-use schism_core::run::{RunOptions, RunTarget, execute_target};
 use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
+use schism_core::{RunOptions, RunTarget, execute_target};
 use schism_kv::RAFT;
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;

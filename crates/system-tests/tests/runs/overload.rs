@@ -1,11 +1,11 @@
 //! Tests which failures on the wall clock an overloaded machine excuses.
 
 use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::compare::unmet_expectations;
-use schism_core::run::{CompletedRun, LivenessResult, RunOptions, run};
+use schism_core::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_kv::RAFT;
 use schism_scenario::Scenario;
 use schism_trace::time::ScenarioTime;
+use schism_viewer::compare::unmet_expectations;
 use schism_wall_clock::{DelaySample, SchedulingDelay, excuse_delayed_results};
 use std::ops::Range;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Tests that a run is inconclusive if the wrong node leads when its faults start.
 
 use schism_check_core::Verdict;
-use schism_core::run::{RunOptions, System, run};
-use schism_engines::systems::QUORUM;
+use schism_core::{RunOptions, System, run};
+use schism_engines::QUORUM;
 use schism_kv::RAFT;
 use schism_scenario::Scenario;
 

@@ -1,7 +1,7 @@
 //! Tests that clients find a second leader, and that a run does not pass if they could have but did not.
 
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, RunOptions, System, UnmetRequirement, WriteResponse, run};
+use schism_core::{CompletedRun, RunOptions, System, UnmetRequirement, WriteResponse, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::Scenario;
 

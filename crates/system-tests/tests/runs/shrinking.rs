@@ -1,12 +1,12 @@
 //! Tests of the shrinker on real runs.
 
 use schism_check_core::CheckName;
-use schism_core::run::{RunOptions, System};
-use schism_core::runner::InProcessRunner;
-use schism_core::shrink::Shrinker;
+use schism_core::{RunOptions, System};
 use schism_kv::{DUAL_PRIMARY, RAFT_LOCAL_READS};
 use schism_scenario::shrink::{Failure, ShrinkLimits};
 use schism_scenario::{Recording, RunSpec, Scenario, load};
+use schism_search::runner::InProcessRunner;
+use schism_search::shrink::Shrinker;
 
 #[test]
 fn probes_that_expose_a_split_brain_become_operations() {

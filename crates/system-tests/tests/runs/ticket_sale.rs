@@ -3,7 +3,7 @@
 use crate::fixtures::replay;
 use schism_check_core::history::Operation;
 use schism_core::clients::InteractiveCustomers;
-use schism_core::run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
+use schism_core::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::find_built_in;
 use schism_sim::fault::kinds::{Crash, Partition, Pause};

@@ -2,18 +2,18 @@
 //! must replay without the trigger.
 
 use crate::fixtures::replay;
-use schism_core::compare::compare;
-use schism_core::plan::create_generator;
-use schism_core::run::{CompletedRun, RunOptions, run};
-use schism_core::runner::InProcessRunner;
-use schism_engines::systems::RAFT_RS;
+use schism_core::generator::create_generator;
+use schism_core::{CompletedRun, RunOptions, run};
+use schism_engines::RAFT_RS;
 use schism_kv::RAFT;
 use schism_scenario::{Scenario, load};
+use schism_search::runner::{InProcessRunner, Runner};
 use schism_sim::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
 use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::EventKind;
+use schism_viewer::compare::compare;
 
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {
@@ -211,7 +211,7 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
         options: RunOptions::default(),
     };
     let cluster = RAFT.instantiate(&scenario.settings).cluster;
-    let generator = create_generator(scenario.into(), &*cluster, &runner).unwrap();
+    let generator = create_generator(scenario.into(), &*cluster, &|spec| runner.measure(spec)).unwrap();
 
     // The measured failover reflects the long election timeouts.
     let profile = generator.profile().unwrap();

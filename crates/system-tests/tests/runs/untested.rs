@@ -2,10 +2,10 @@
 
 use crate::fixtures::passing_run;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
-use schism_core::sweep::Untested;
+use schism_core::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::Scenario;
+use schism_search::sweep::Untested;
 use schism_sim::fault::kinds::FaultKindId;
 
 const CLUSTER: &str = r#"

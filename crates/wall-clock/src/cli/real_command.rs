@@ -7,15 +7,14 @@ use clap::{Args, Subcommand};
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
-use schism_commands::report::RunReport;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_commands::report::text_timeline;
+use schism_commands::report::{RunReport, text_timeline};
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
 };
-use schism_core::compare::compare_runs;
-use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
+use schism_viewer::compare::compare_runs;
+use schism_viewer::html::render_html_report;
 use std::path::PathBuf;
 use std::time::Duration;
 

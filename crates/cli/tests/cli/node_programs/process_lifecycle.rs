@@ -6,7 +6,7 @@ use super::{PARTITION, THREE_NODES, example_path};
 use crate::exit;
 use rustix::process::{Pid, Signal, kill_process};
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, RunOptions, run};
+use schism_core::{CompletedRun, RunOptions, run};
 use schism_scenario::Scenario;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -23,7 +23,6 @@ impl InconclusiveReason {
 /// A requirement for a conclusive run that was not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum UnmetRequirement {
     /// The checker ran out of budget.
     CheckerBudget,

@@ -3,7 +3,7 @@
 use super::{run_service, send_request, serve};
 use schism::prelude::*;
 use schism_check_core::{CheckName, Verdict};
-use schism_core::run::{CompletedRun, UnmetRequirement};
+use schism_core::{CompletedRun, UnmetRequirement};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use schism_scenario::Scenario;
 use schism_trace::kv::Command;

@@ -3,13 +3,13 @@
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::compare::{SystemComparison, compare, compare_runs};
-use schism_core::report::violation_text::format_certificates;
-use schism_core::run::{RunOptions, System};
-use schism_engines::systems::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
+use schism_core::{RunOptions, System};
+use schism_engines::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_scenario::Scenario;
+use schism_viewer::compare::{SystemComparison, compare, compare_runs};
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
+use schism_viewer::violation_text::format_certificates;
 use snapbox::{assert_data_eq, file};
 
 fn compact_text(comparison: &SystemComparison) -> String {

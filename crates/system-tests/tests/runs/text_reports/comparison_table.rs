@@ -4,8 +4,8 @@ use crate::fixtures::{failing_run, passing_run};
 use schism_check_core::{CheckName, Violation};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::compare::compare_runs;
-use schism_core::run::CompletedRun;
+use schism_core::CompletedRun;
+use schism_viewer::compare::compare_runs;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 
 /// Returns the lines of the report between its title and the definition of availability.

@@ -1,0 +1,82 @@
+//! Detects a run that has stopped making progress.
+
+use schism_core::{ErrorClass, RunError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+/// The time for which a run may make no progress by default. A step of the simulator normally takes less than a
+/// millisecond.
+pub const DEFAULT_LIMIT: Duration = Duration::from_secs(120);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Waits for the result of a run. `progress` returns a number that changes while the run advances, or `None` while it
+/// cannot hang.
+///
+/// This counts polls instead of measuring time, so that it does not mistake a suspended machine for a hang.
+///
+/// # Errors
+/// Returns an error if that number has stayed the same for `limit`, or if the sender is dropped.
+pub fn wait<T>(
+    receiver: &Receiver<T>,
+    limit: Duration,
+    mut progress: impl FnMut() -> Option<u64>,
+) -> Result<T, RecvTimeoutError> {
+    let mut last = progress();
+    let mut stalled = Duration::ZERO;
+
+    while stalled < limit {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Err(RecvTimeoutError::Timeout) => {}
+            result => return result,
+        }
+
+        let current = progress();
+        let has_stood_still = current.is_some() && current == last;
+        if has_stood_still {
+            stalled += POLL_INTERVAL;
+        } else {
+            stalled = Duration::ZERO;
+        }
+        last = current;
+    }
+    Err(RecvTimeoutError::Timeout)
+}
+
+/// Returns the error for a run that has made no progress for `limit`.
+pub fn hang_error(limit: Duration, runs_programs: bool) -> RunError {
+    let message = format!("timed out after {} s without progress", limit.as_secs());
+    if runs_programs {
+        // A correct program may wait in a loop that the simulator cannot preempt.
+        return RunError::new(ErrorClass::SimulatorLimit, message);
+    }
+
+    let remedy = "look for a loop without an await, or a lock that is never released";
+    RunError::new(ErrorClass::TimedOut, format!("{message}; {remedy}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc::channel;
+
+    /// Waits for a run that completes after four polls, with a limit of two.
+    fn wait_for_slow_run(progress: fn(u64) -> Option<u64>) -> Result<(), RecvTimeoutError> {
+        let (sender, receiver) = channel();
+        let mut polls = 0;
+        wait(&receiver, 2 * POLL_INTERVAL, || {
+            polls += 1;
+            if polls > 4 {
+                sender.send(()).unwrap();
+            }
+            progress(polls)
+        })
+    }
+
+    #[test]
+    fn only_a_run_without_progress_times_out() {
+        assert_eq!(wait_for_slow_run(Some), Ok(()));
+        assert_eq!(wait_for_slow_run(|_| None), Ok(()));
+        assert_eq!(wait_for_slow_run(|_| Some(7)), Err(RecvTimeoutError::Timeout));
+    }
+}

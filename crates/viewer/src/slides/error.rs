@@ -1,0 +1,69 @@
+//! The reasons why slides cannot be presented.
+
+use schism_core::RunError;
+use schism_scenario::ScenarioError;
+use schism_scenario::name_suggestions::allowed_names_help;
+
+/// An error in one slide: it is malformed, or its runs contradict it.
+#[derive(Debug, thiserror::Error)]
+#[error("{problem}; {help}")]
+pub struct SlideError {
+    /// What is wrong.
+    pub problem: String,
+    /// How to correct it.
+    pub help: String,
+    /// Whether other runs could satisfy the slide.
+    pub kind: SlideErrorKind,
+}
+
+/// The cause of a [`SlideError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlideErrorKind {
+    /// The slide is invalid as it is written.
+    Malformed,
+    /// Its event does not occur, or one of its conditions does not hold.
+    Contradicted,
+}
+
+impl SlideError {
+    /// Creates the error of a malformed slide.
+    pub fn new(problem: impl Into<String>, help: impl Into<String>) -> SlideError {
+        SlideError {
+            problem: problem.into(),
+            help: help.into(),
+            kind: SlideErrorKind::Malformed,
+        }
+    }
+
+    pub(crate) fn contradiction(problem: String) -> SlideError {
+        SlideError {
+            problem,
+            help: "change the slide, or undo the change of the seed, the scenario or the store".into(),
+            kind: SlideErrorKind::Contradicted,
+        }
+    }
+}
+
+/// The reason why the slides of a file cannot be presented.
+#[derive(Debug, thiserror::Error)]
+pub enum DeckError {
+    /// The file is invalid, or a run contradicts one of its slides.
+    #[error("{}", .0.to_plain_text())]
+    File(#[from] ScenarioError),
+    /// A simulation could not be run.
+    #[error(transparent)]
+    Run(#[from] RunError),
+}
+
+/// Returns the position of `name` in `names`. The error calls it a `kind`, such as a node.
+pub(crate) fn find_name(
+    kind: &str,
+    name: &str,
+    names: impl IntoIterator<Item: AsRef<str>>,
+) -> Result<usize, SlideError> {
+    let names: Vec<_> = names.into_iter().collect();
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+
+    let position = names.iter().position(|known| *known == name);
+    position.ok_or_else(|| SlideError::new(format!("unknown {kind} `{name}`"), allowed_names_help(name, names)))
+}

@@ -1,0 +1,27 @@
+//! Presentations of simulated runs. A slide names the event to which it plays instead of a time, and its statements
+//! are checked against the runs. `docs/reference/slides.md` describes the format.
+//!
+//! * [`Deck`]: a file of slides, with the scenarios and systems that they show.
+//! * [`Slide`]: one slide, as a deck or a lesson file has it.
+//! * [`Presentation`]: slides that have been checked against their runs, and the page that plays them (`pages/slides/`).
+//! * [`RunState`]: the state of a run at one time, from which the facts on a slide are read.
+
+mod cursor;
+mod deck;
+mod error;
+mod fact;
+mod page;
+mod presentation;
+mod run_state;
+mod shown_run;
+mod slide;
+mod truncation;
+
+pub use deck::Deck;
+pub use error::{DeckError, SlideError, SlideErrorKind};
+pub use page::SCRIPT_MODULES;
+pub use presentation::{CheckedQuestion, CheckedSlide, Presentation};
+pub use run_state::{NodeState, RunState};
+pub use shown_run::ShownRun;
+pub use slide::{Conditions, Question, Slide};
+pub use truncation::truncate_run;

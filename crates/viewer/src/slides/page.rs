@@ -1,0 +1,59 @@
+//! The page of a presentation: one file that contains its scripts and its runs.
+
+use crate::html::viewer_data::compress_to_base64;
+use crate::html_page::{self, content_security_policy, embed_modules, escape_html};
+use crate::slides::presentation::Presentation;
+
+const CSS: &str = include_str!("../../pages/slides/slides.css");
+
+/// The JavaScript modules as (file name, source) pairs. Other modules import them as `#slides/NAME`.
+pub const SCRIPT_MODULES: &[(&str, &str)] = &[
+    ("controls.mjs", include_str!("../../pages/slides/controls.mjs")),
+    ("frame.mjs", include_str!("../../pages/slides/frame.mjs")),
+    ("main.mjs", include_str!("../../pages/slides/main.mjs")),
+    ("pacing.mjs", include_str!("../../pages/slides/pacing.mjs")),
+    ("player.mjs", include_str!("../../pages/slides/player.mjs")),
+    ("presentation.mjs", include_str!("../../pages/slides/presentation.mjs")),
+];
+
+impl Presentation {
+    /// Renders the page that plays the slides. It cannot access the network.
+    pub fn to_html(&self) -> String {
+        let scripts = embed_scripts(&[], "#slides/main.mjs");
+        self.render(&scripts, &content_security_policy(&scripts, CSS))
+    }
+
+    /// Renders a page that can send requests to its own server. It also has `extra_modules`, as (specifier, source)
+    /// pairs, and runs the module `entry`.
+    pub fn to_served_html(&self, extra_modules: &[(&str, &str)], entry: &str) -> String {
+        let scripts = embed_scripts(extra_modules, entry);
+        let policy = content_security_policy(&scripts, CSS) + "; connect-src 'self'";
+        self.render(&scripts, &policy)
+    }
+
+    fn render(&self, scripts: &str, policy: &str) -> String {
+        let data = compress_to_base64(&serde_json::json!(self).to_string());
+
+        // Insert the title last so that it is not searched for placeholders.
+        include_str!("../../pages/slides/slides.html")
+            .replacen("{{policy}}", policy, 1)
+            .replacen("{{style}}", CSS, 1)
+            .replacen("{{scripts}}", scripts, 1)
+            .replacen("{{data}}", &data, 1)
+            .replacen("{{title}}", &escape_html(&self.title), 1)
+    }
+}
+
+fn embed_scripts(extra_modules: &[(&str, &str)], entry: &str) -> String {
+    let mut modules = Vec::new();
+    for (name, source) in html_page::SCRIPT_MODULES.iter() {
+        modules.push((format!("#viewer/{name}"), *source));
+    }
+    for (name, source) in SCRIPT_MODULES {
+        modules.push((format!("#slides/{name}"), *source));
+    }
+    for &(specifier, source) in extra_modules {
+        modules.push((specifier.to_owned(), source));
+    }
+    embed_modules(modules, entry)
+}
