@@ -13,11 +13,11 @@
 //! Many items are public only so that `crates/engines` can replace one part of a store with an injected bug.
 //!
 //! A node reaches the network, the clock and the disk only through its [`Host`](schism_sim::host::Host).
-//! [`schism_core`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.
+//! [`schism_run`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.
 //! A run is a pure function of a scenario, a system and a seed:
 //!
 //! ```
-//! use schism_core::{RunOptions, Verdict, run};
+//! use schism_run::{RunOptions, Verdict, run};
 //!
 //! let scenario = schism_scenario::load("split-brain")?;
 //! let verdict = |system| run(&scenario, system, 7, &RunOptions::default()).map(|run| run.outcome.verdict);
@@ -36,7 +36,7 @@ pub mod storage;
 use dual_primary::DualPrimaryCluster;
 use raft::RaftCluster;
 use raft::client_requests::ReadMode;
-use schism_core::{System, SystemDescriptor, SystemKind};
+use schism_run::{System, SystemDescriptor, SystemKind};
 
 /// The systems of this crate, in the order of the columns of a comparison.
 pub const SYSTEMS: [System; 3] = [RAFT, RAFT_LOCAL_READS, DUAL_PRIMARY];

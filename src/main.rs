@@ -5,7 +5,7 @@
 //! the command line over. The first comparison therefore does not wait for the rest of the workspace to compile.
 
 use schism_commands::hand_over::{self, OtherSystems};
-use schism_core::System;
+use schism_run::System;
 use std::process::ExitCode;
 
 /// The systems of `crates/engines`, other than injected bugs. Any other unknown name is reported without a build.

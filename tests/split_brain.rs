@@ -22,11 +22,11 @@
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{RngSeed, TestRunner};
-use schism_check_core::CheckName;
-use schism_core::metrics::situations;
-use schism_core::{RunOptions, RunOutcome, execute, run};
+use schism_checks::CheckName;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property::{Failure, ScenarioBuilder, Schedule, cases, check_property, config, is_safe_and_recovers};
+use schism_run::metrics::situations;
+use schism_run::{RunOptions, RunOutcome, execute, run};
 use schism_scenario::Recording;
 use schism_sim::sim::SimulatorKind;
 

@@ -2,7 +2,7 @@
 
 use super::node::Node;
 use crate::kv::ApplyResult;
-use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
+use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_sim::host::lock;
 use schism_sim::network::rpc_transport::RpcError;
 use schism_trace::kv::{Command, Op, Response};

@@ -31,7 +31,7 @@ mod replication;
 mod shard_layout;
 
 use node::{Node, PersistentState};
-use schism_core::systems::{
+use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };

@@ -1,7 +1,7 @@
 //! The shards of the key space, the order in which nodes take over each shard, and the claims that record which node
 //! holds a shard.
 
-use schism_core::systems::Deployment;
+use schism_run::systems::Deployment;
 use schism_trace::HostId;
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
@@ -99,7 +99,7 @@ pub(crate) struct Claim {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::systems::SiteNodes;
+    use schism_run::systems::SiteNodes;
 
     /// Returns a layout of two sites and a witness, in which the site named `standby`, if any, is a standby.
     fn layout(standby: &str) -> ShardLayout {

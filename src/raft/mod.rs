@@ -33,12 +33,12 @@ use client_requests::ReadMode;
 use node::{RaftClusterConfig, SharedNodeState};
 use node_id::NodeId;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
-use schism_core::systems::row_database::DEFAULT_SLACK_BYTES;
-use schism_core::systems::{
+use schism_openraft_core::settings::{max_round_trip, openraft_config};
+use schism_run::systems::row_database::DEFAULT_SLACK_BYTES;
+use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
 };
-use schism_openraft_core::settings::{max_round_trip, openraft_config};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, lock};
 use schism_trace::HostId;

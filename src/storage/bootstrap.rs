@@ -5,7 +5,7 @@
 
 use super::disk_layout;
 use super::state_types::{DurableLog, EngineTypes, Incarnation, StateChange};
-use schism_core::systems::row_database::Database;
+use schism_run::systems::row_database::Database;
 use schism_scenario::BootstrapPolicy;
 use schism_sim::host::Host;
 use std::cell::Cell;

@@ -15,8 +15,8 @@
 
 use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
 use crate::kv::KvStore;
-use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
-use schism_core::systems::typed_rows::decode_row;
+use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_run::systems::typed_rows::decode_row;
 use schism_sim::disk::block_device::BlockDevice;
 use schism_trace::kv::Key;
 use schism_trace::postcard_encoding::encode;

@@ -14,7 +14,7 @@
 use super::disk_layout;
 use super::state_fields::{describe_applied_state, describe_store};
 use super::state_types::{AppliedState, DurableLog, EngineTypes, StateChange};
-use schism_core::systems::row_database::Database;
+use schism_run::systems::row_database::Database;
 use schism_sim::host::{Host, lock};
 use schism_trace::postcard_encoding::encode;
 use schism_trace::time::TrueTime;

@@ -1,4 +1,4 @@
-//! The storage of a node, on the journaled row store [`schism_core::systems::row_database`].
+//! The storage of a node, on the journaled row store [`schism_run::systems::row_database`].
 //!
 //! * [`write_queue`]: group commit.
 //! * [`state_types`]: the state of a log-replicating node, as plain data.

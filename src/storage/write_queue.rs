@@ -5,7 +5,7 @@
 //! latency. Changes queued in the meantime wait for the next flush. If power fails before the sync, either the whole
 //! batch survives or none of it.
 
-use schism_core::systems::row_database::Database;
+use schism_run::systems::row_database::Database;
 use schism_sim::host::{Host, lock};
 use schism_trace::EventKind;
 use std::io;

@@ -1,9 +1,9 @@
 //! Tests that each assumption in the README is needed: its scenario fails, and passes once the assumption holds.
 
 use crate::run_expecting;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::System;
+use schism_checks::{CheckName, Verdict};
 use schism_kv::{RAFT, RAFT_LOCAL_READS};
+use schism_run::System;
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::FaultKind;
 

@@ -2,7 +2,7 @@
 
 use crate::disk_storage::simulate_single_node;
 use crate::{run_expecting, scenario_with};
-use schism_check_core::Verdict;
+use schism_checks::Verdict;
 use schism_kv::RAFT;
 use schism_sim::host::Host;
 use schism_trace::time::{ScenarioTime, TrueTime};

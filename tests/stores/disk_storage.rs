@@ -1,13 +1,13 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
-use schism_check_core::Verdict;
-use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
-use schism_core::{RunOptions, RunPlan, RunTarget, execute_target, run};
+use schism_checks::Verdict;
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
 use schism_kv::raft::type_config::TypeConfig;
 use schism_kv::storage::disk_layout;
+use schism_run::systems::{Cluster, SystemProperties, SystemUnderTest};
+use schism_run::{RunOptions, RunPlan, RunTarget, execute_target, run};
 use schism_scenario::{Scenario, load};
 use schism_sim::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_sim::executor::host_task::ProcessFuture;
@@ -84,9 +84,7 @@ fn foreign_data_is_rejected_and_left_unchanged() {
 
     let plain_text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
     let other_database = MemoryDevice::default();
-    drop(
-        schism_core::systems::row_database::Database::open(other_database.clone(), "schism quorum storage 1").unwrap(),
-    );
+    drop(schism_run::systems::row_database::Database::open(other_database.clone(), "schism quorum storage 1").unwrap());
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
 
     for (device, found) in [

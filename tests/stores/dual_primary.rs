@@ -1,8 +1,8 @@
 //! Tests that `dual-primary` is linearizable without faults, and suffers a split-brain during long partitions.
 
-use schism_check_core::CheckName;
-use schism_core::{CompletedRun, LivenessResult, RunOptions, run};
+use schism_checks::CheckName;
 use schism_kv::DUAL_PRIMARY;
+use schism_run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_scenario::Scenario;
 use schism_sim::fault::schedule::MessageChaos;
 use schism_trace::{EventKind, HostId, KeyScope, Role};

@@ -13,8 +13,8 @@ mod readme;
 mod regressions;
 mod witness;
 
-use schism_check_core::Verdict;
-use schism_core::{CompletedRun, RunOptions, System, run};
+use schism_checks::Verdict;
+use schism_run::{CompletedRun, RunOptions, System, run};
 use schism_scenario::Scenario;
 
 /// Returns a scenario of six seconds with `faults`, which are TOML tables. n1 is the first leader, and a follower's timer

@@ -1,10 +1,10 @@
 //! Tests of a node's life in the Raft store: removal, a new disk, a damaged journal and rejoining.
 
 use crate::{run_expecting, scenario_with};
-use schism_check_core::Verdict;
-use schism_check_core::leader_tenures::tenures;
-use schism_core::{CompletedRun, LivenessResult};
+use schism_checks::Verdict;
+use schism_checks::leader_tenures::tenures;
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, LivenessResult};
 use schism_sim::executor::process_table::StorageFailure;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};

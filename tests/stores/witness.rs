@@ -1,8 +1,8 @@
 //! Tests that a Raft witness votes, never serves, and hands the leadership over.
 
-use schism_check_core::Verdict;
-use schism_core::{RunOptions, run};
+use schism_checks::Verdict;
 use schism_kv::RAFT;
+use schism_run::{RunOptions, run};
 use schism_scenario::Scenario;
 use schism_trace::{Event, EventKind, HostId, Role};
 

@@ -9,10 +9,10 @@
 //! `true 0.25`.
 
 use schism_trace::time::ScenarioTime;
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, OperationRow, RegisterCall};
-use schism_check_core::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
-use schism_check_core::linearizability::{CheckOptions, check_columns};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_checks::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
+use schism_checks::linearizability::{CheckOptions, check_columns};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;

@@ -3,9 +3,9 @@
 use divan::Bencher;
 use divan::counter::{BytesCount, ItemsCount};
 use schism_check::history::formats::{parse_register_history, write_json};
-use schism_check_core::linearizability::history_generator::OperationMix::{Appends, Cas, Creates, Deletes, ReadWrite};
-use schism_check_core::linearizability::history_generator::{GeneratorConfig, generate_history};
-use schism_check_core::linearizability::{CheckOptions, check_columns};
+use schism_checks::linearizability::history_generator::OperationMix::{Appends, Cas, Creates, Deletes, ReadWrite};
+use schism_checks::linearizability::history_generator::{GeneratorConfig, generate_history};
+use schism_checks::linearizability::{CheckOptions, check_columns};
 
 const MILLION: GeneratorConfig = GeneratorConfig {
     operations: 1_000_000,

@@ -4,7 +4,7 @@
 #[path = "cli/exit.rs"]
 mod exit;
 
-use schism_core::System;
+use schism_run::System;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;

@@ -9,7 +9,7 @@ use crate::report::sweep_summary::verdict_lines;
 use crate::sweep_results::SweepSummary;
 use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_search::sweep::SeedClass;
 use schism_viewer::atomic_file::write_atomic;
 use schism_viewer::terminal_style::pluralize;
@@ -219,8 +219,8 @@ mod tests {
     use crate::sweep_results::ExpectedVerdict;
     use crate::sweep_results::log::{AbortedSeed, ParsedLog, SeedEntry, test_header};
     use crate::test_fixtures::passing_outcome;
-    use schism_check_core::{CheckName, Violation};
-    use schism_core::{ErrorClass, RunOutcome};
+    use schism_checks::{CheckName, Violation};
+    use schism_run::{ErrorClass, RunOutcome};
 
     /// Returns the results of two passing seeds, two with the same violation, and one without a verdict.
     fn sample_results() -> SeedResults {

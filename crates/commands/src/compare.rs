@@ -11,7 +11,7 @@ use super::{ParameterArgs, ScenarioArgs, SeedArg, SimArg, ensure_program_starts,
 use crate::report::system_comparison::ComparisonReport;
 use crate::{default_stores, hand_over};
 use clap::Args;
-use schism_core::{System, SystemKind};
+use schism_run::{System, SystemKind};
 use schism_scenario::RunSettings;
 use schism_sim::sim::SimulatorKind;
 use schism_viewer::compare::{SystemComparison, compare};

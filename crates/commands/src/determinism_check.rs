@@ -4,7 +4,7 @@ use super::exit_status::CliError;
 use super::recording_files::build_id;
 use super::terminal::Terminal;
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
-use schism_core::{CompletedRun, RunError, RunOptions, System, execute};
+use schism_run::{CompletedRun, RunError, RunOptions, System, execute};
 use schism_scenario::{Recording, RunSpec};
 use schism_search::runner::Capture;
 use schism_search::runner::determinism::{self, PROGRAM_NONDETERMINISM, RECORDING_DIVERGENCE};

@@ -1,8 +1,8 @@
 //! Exit codes and the errors that map to them.
 
 use super::warn::warn;
-use schism_check_core::Verdict;
-use schism_core::{ErrorClass, RunError};
+use schism_checks::Verdict;
+use schism_run::{ErrorClass, RunError};
 use schism_scenario::ScenarioError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::fmt;
@@ -146,7 +146,7 @@ impl From<RunError> for CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check_core::linearizability::verify::CertificateError;
+    use schism_checks::linearizability::verify::CertificateError;
 
     #[test]
     fn rejected_witness_is_an_internal_error() {

@@ -10,7 +10,7 @@ pub use cargo_build::Executable;
 use super::exit_status::CliError;
 use super::{Cli, OutputFormat, run_command_line};
 use clap::{Command, CommandFactory, Subcommand, ValueEnum};
-use schism_core::System;
+use schism_run::System;
 use schism_scenario::stores::SYSTEM_FILES;
 use schism_scenario::{BUG_PREFIX, RunSettings, is_injected_bug, is_program, is_system_file};
 use std::path::Path;

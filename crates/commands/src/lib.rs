@@ -54,8 +54,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism_core::systems::ExecutorRequirement;
-use schism_core::{RunOptions, System, SystemError, SystemKind};
+use schism_run::systems::ExecutorRequirement;
+use schism_run::{RunOptions, System, SystemError, SystemKind};
 use schism_scenario::name_suggestions::similar_name;
 use schism_scenario::{Recording, RunInput, is_injected_bug, is_system_file};
 use schism_sim::sim::SimulatorKind;
@@ -435,7 +435,7 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
     // Some commands of extensions enter a user namespace, which a process with several threads cannot do. A worker
     // decides once it knows its system.
     if !matches!(cli.command, Command::Extension(_) | Command::Worker) {
-        schism_core::progress::start_reporting();
+        schism_run::progress::start_reporting();
     }
 
     let status = match cli.command {

@@ -5,7 +5,7 @@ use super::terminal::Terminal;
 use super::{default_stores, hand_over, load_input};
 use crate::report::Report;
 use clap::Args;
-use schism_core::{System, SystemKind};
+use schism_run::{System, SystemKind};
 use schism_scenario::{ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
 use schism_sim::fault::kinds::FaultKind;
 use schism_viewer::command_name;

@@ -2,7 +2,7 @@
 //! option for an output file calls [`ensure_no_overwrite`] before it starts its work.
 
 use super::exit_status::CliError;
-use schism_core::System;
+use schism_run::System;
 use schism_scenario::system_names::split_parameters;
 use schism_scenario::{RunInput, built_in_sources, is_system_file};
 use schism_viewer::recording_file::trace_path;

@@ -2,7 +2,7 @@
 
 use super::exit_status::CliError;
 use clap::Args;
-use schism_core::System;
+use schism_run::System;
 use schism_scenario::is_system_file;
 use schism_scenario::system_names::split_parameters;
 

@@ -10,7 +10,7 @@ use super::terminal::Terminal;
 use super::{SimArg, load_input};
 use crate::report::partition_grid::{PartitionCell, PartitionGrid, PartitionRow};
 use clap::Args;
-use schism_core::RunOptions;
+use schism_run::RunOptions;
 use schism_sim::fault::enumeration::ScheduleBound;
 use schism_viewer::compare::compare;
 use std::path::PathBuf;

@@ -5,7 +5,7 @@ use super::hand_over;
 use super::overwrite_guard::ensure_no_overwrite;
 use super::terminal::Terminal;
 use clap::Args;
-use schism_core::System;
+use schism_run::System;
 use schism_scenario::size_limits::read_scenario_file;
 use schism_trace::rng::seed_range::parse_seed;
 use schism_viewer::atomic_file::write_atomic;

@@ -1,7 +1,7 @@
 //! Saves and loads recordings, identifies the build that made them, and formats the commands that reproduce them.
 
 use super::exit_status::CliError;
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 use schism_scenario::is_system_file;
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_sim::sim::SimulatorKind;

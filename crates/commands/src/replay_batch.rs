@@ -7,7 +7,7 @@ use super::replay_comparison::Replay;
 use super::terminal::Terminal;
 use super::{hand_over, load_recording, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
-use schism_core::{CompletedRun, RunOptions, System};
+use schism_run::{CompletedRun, RunOptions, System};
 use schism_scenario::is_system_file;
 use schism_viewer::recording_file::trace_path;
 use std::panic::{AssertUnwindSafe, catch_unwind};

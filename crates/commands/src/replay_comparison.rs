@@ -3,8 +3,8 @@
 use super::exit_status::CliError;
 use super::recording_files::build_id;
 use crate::report::replay_result::{Divergence, ReplayEntry, ReplayStatus};
-use schism_check_core::Verdict;
-use schism_core::{CompletedRun, RunOptions, System, execute};
+use schism_checks::Verdict;
+use schism_run::{CompletedRun, RunOptions, System, execute};
 use schism_scenario::system_names::split_parameters;
 use schism_scenario::{Recording, is_system_file};
 use schism_search::runner::InProcessRunner;

@@ -10,7 +10,7 @@ use super::run_output::{Reproduction, RunOutputArgs};
 use super::terminal::Terminal;
 use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
-use schism_core::{execute, generate};
+use schism_run::{execute, generate};
 
 /// Arguments of `schism run`.
 #[derive(Args)]

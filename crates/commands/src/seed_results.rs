@@ -6,7 +6,7 @@ use super::seed_runner::RunComparison;
 use crate::report::Report;
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 use schism_search::sweep::{SeedClass, SeedReport};
 use schism_sim::host::program_output::wording;
 use schism_viewer::shell_quote;

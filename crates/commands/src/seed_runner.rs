@@ -5,7 +5,7 @@
 //! If any state persists between runs, the two runs of a sampled seed produce different digests.
 
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
-use schism_core::{ErrorClass, RunError, RunOptions, System, progress};
+use schism_run::{ErrorClass, RunError, RunOptions, System, progress};
 use schism_scenario::{Generator, RunSpec, is_system_file};
 use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
 use schism_search::sweep::worker_pool::WorkerPool;
@@ -182,7 +182,7 @@ impl SeedRunner {
 mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
-    use schism_core::{SystemDescriptor, SystemKind};
+    use schism_run::{SystemDescriptor, SystemKind};
     use schism_scenario::DeclaredSystem;
     use schism_trace::digest::Digest;
 

@@ -13,7 +13,7 @@ use super::warn::warn;
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, recorded_system};
 use crate::report::shrink_result::ShrinkReport;
 use clap::Args;
-use schism_core::{CompletedRun, System, generate};
+use schism_run::{CompletedRun, System, generate};
 use schism_scenario::shrink::{Failure, ShrinkLimits, ShrinkResult, TrialResult, join_check_names};
 use schism_scenario::{RunInput, is_system_file};
 use schism_search::runner::InProcessRunner;

@@ -5,7 +5,7 @@ use super::warn::warn;
 use super::{OutputArgs, OutputFormat};
 use crate::report::Report;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_viewer::TerminalStyle;
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 use tracing_subscriber::filter::Targets;

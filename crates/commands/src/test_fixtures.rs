@@ -1,7 +1,7 @@
 //! Outcomes for the unit tests, which run no simulation.
 
-use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::{LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome};
+use schism_checks::{Certificate, CheckName, Verdict, Violation};
+use schism_run::{LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest;
 use std::collections::{BTreeMap, BTreeSet};

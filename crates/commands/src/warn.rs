@@ -1,7 +1,7 @@
 //! Warnings and errors on stderr.
 
-use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_core::System;
+use schism_checks::history::text_escaping::escape_control_chars;
+use schism_run::System;
 use schism_scenario::RunSettings;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::io::{Write, stderr};

@@ -6,8 +6,8 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
 use super::stop_signals::InterruptFlag;
-use schism_check_core::Verdict;
-use schism_core::{RunError, RunOptions, System};
+use schism_checks::Verdict;
+use schism_run::{RunError, RunOptions, System};
 use schism_search::runner::{Capture, InProcessRunner, RunRequest, RunSummary};
 use schism_search::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
@@ -110,7 +110,7 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
 
     // Only programs are slow to start. For other systems, the thread would count towards the limit on memory.
     if system.program().is_some() {
-        schism_core::progress::start_reporting();
+        schism_run::progress::start_reporting();
     }
     worker_process::send_heartbeats();
     for request in worker_process::read_requests::<WorkerRequest>() {

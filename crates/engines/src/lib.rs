@@ -16,7 +16,7 @@ mod raft_rs;
 
 use primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use raft_rs::{RaftRsCluster, RaftRsVariant};
-use schism_core::{System, SystemDescriptor, SystemKind};
+use schism_run::{System, SystemDescriptor, SystemKind};
 
 /// Defines a list of systems of one kind. Each entry gives the constant, the name, the title, the cluster constructor,
 /// and the system whose expectations apply.

@@ -1,9 +1,9 @@
 //! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
 //! memory. It can be inspected from outside the node at any time.
 
-use schism_core::systems::row_database::{Database, DatabaseOpenError};
-use schism_core::systems::typed_rows::{self, EncodedValue};
 use schism_kv::storage::node_supervisor::{SupervisedNode, supervise};
+use schism_run::systems::row_database::{Database, DatabaseOpenError};
+use schism_run::systems::typed_rows::{self, EncodedValue};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;
 use schism_trace::HostId;

@@ -1,11 +1,11 @@
 //! Describes client operations and their attempts, for failure reports.
 
-use schism_check_core::format_seconds;
-use schism_check_core::history::{History, Operation};
-use schism_core::clients::attempt_log::AttemptRecord;
-use schism_core::systems::OperationText;
-use schism_core::systems::client_protocol::ClientReply;
-use schism_core::{CompletedRun, RunTarget};
+use schism_checks::format_seconds;
+use schism_checks::history::{History, Operation};
+use schism_run::clients::attempt_log::AttemptRecord;
+use schism_run::systems::OperationText;
+use schism_run::systems::client_protocol::ClientReply;
+use schism_run::{CompletedRun, RunTarget};
 use schism_trace::time::ScenarioTime;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};

@@ -1,9 +1,9 @@
 //! The consistency that a service promises, and the rules for eventually consistent models.
 
 use schism_check::models::{Counter, CounterOp, KeyValue, PerKey, Register, Set, SetOp, SetResponse};
-use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::ModelChecker;
-use schism_core::systems::PromisedConsistency;
+use schism_checks::linearizability::sequential_model::Model;
+use schism_run::ModelChecker;
+use schism_run::systems::PromisedConsistency;
 use schism_trace::HostId;
 use schism_trace::kv::{Op, Response, Value};
 use schism_trace::time::ScenarioTime;
@@ -48,7 +48,7 @@ impl<M: Model> Consistency<M> {
         }
     }
 
-    /// Returns the promise for [`SystemProperties`](schism_core::systems::SystemProperties).
+    /// Returns the promise for [`SystemProperties`](schism_run::systems::SystemProperties).
     #[doc(hidden)]
     pub fn promise(&self) -> PromisedConsistency {
         match self.check {

@@ -4,10 +4,10 @@
 use crate::consistency::{ExplainRead, Update};
 use crate::linearizability_checker::{CallLog, CallRecord};
 use crate::service_traits::WorkloadModel;
-use schism_check_core::history::{History, Operation, OperationStatus};
-use schism_check_core::linearizability::verify::CertificateError;
-use schism_check_core::{Certificate, CheckName, SearchBudget, Violation};
-use schism_core::{ModelCheckResult, ModelChecker};
+use schism_checks::history::{History, Operation, OperationStatus};
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::{Certificate, CheckName, SearchBudget, Violation};
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_sim::host::lock;
 use schism_trace::HostId;
 use std::collections::BTreeMap;

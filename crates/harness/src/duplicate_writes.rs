@@ -1,8 +1,8 @@
 //! Finds retried writes that explain a violation if they took effect twice.
 
-use schism_check_core::history::{History, Operation, OperationStatus};
-use schism_check_core::{SearchBudget, linearizability};
-use schism_core::{RunError, RunTarget};
+use schism_checks::history::{History, Operation, OperationStatus};
+use schism_checks::{SearchBudget, linearizability};
+use schism_run::{RunError, RunTarget};
 
 /// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other
 /// writes. Returns `None` if duplicates do not explain the violation.

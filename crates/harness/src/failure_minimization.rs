@@ -4,7 +4,7 @@ use crate::isolated_runner::{IsolatedRunner, RunDetails, TestRun, Visibility};
 use crate::progress_line::ProgressLine;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, SaveError, TestFailure};
 use crate::test_settings::{REGRESSIONS_DIR, SAVE_VAR, SHRINK_VAR, TestSettings};
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_scenario::shrink::{Failure, RunSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_scenario::{Recording, RunInput, RunSpec};

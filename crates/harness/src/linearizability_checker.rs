@@ -2,10 +2,10 @@
 
 use crate::service_traits::WorkloadModel;
 use schism_check::check;
-use schism_check_core::history::{History, OperationStatus};
-use schism_check_core::linearizability::verify::{CertificateError, verify_model_violation};
-use schism_check_core::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation};
-use schism_core::{ModelCheckResult, ModelChecker};
+use schism_checks::history::{History, OperationStatus};
+use schism_checks::linearizability::verify::{CertificateError, verify_model_violation};
+use schism_checks::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation};
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_sim::host::lock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

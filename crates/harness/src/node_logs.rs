@@ -4,7 +4,7 @@
 //! thread-local subscriber writes to stderr. On the simulation thread, this subscriber takes precedence over one that
 //! the service installs.
 
-use schism_check_core::format_seconds;
+use schism_checks::format_seconds;
 use schism_sim::executor::output_attribution;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;

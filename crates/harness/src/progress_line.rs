@@ -20,7 +20,7 @@ impl ProgressLine {
     /// Creates an empty line. On a terminal, slow measurements are also reported from now on.
     pub(crate) fn start() -> ProgressLine {
         if std::io::stderr().is_terminal() {
-            schism_core::progress::start_reporting();
+            schism_run::progress::start_reporting();
         }
         ProgressLine { runs: Mutex::new(0) }
     }

@@ -5,10 +5,10 @@ use crate::scripted_cluster::{Cluster, TestReturn};
 use crate::scripted_test_state::ScriptState;
 use crate::service_adapter::{ServiceCluster, TestInstance, adapt_service};
 use crate::service_traits::Service;
-use schism_check_core::history::{History, Operation};
-use schism_core::clients::ClientReport;
-use schism_core::verdict::checks::check_run;
-use schism_core::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget, systems};
+use schism_checks::history::{History, Operation};
+use schism_run::clients::ClientReport;
+use schism_run::verdict::checks::check_run;
+use schism_run::{CompletedRun, RunError, RunOptions, RunPlan, RunTarget, systems};
 use schism_scenario::{
     Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
 };

@@ -2,12 +2,12 @@
 
 use crate::service_adapter::ServiceCluster;
 use crate::service_traits::{ClientError, Service};
-use schism_check_core::history::{Acknowledger, History, Operation, OperationStatus};
-use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::RunPlan;
-use schism_core::clients::attempt_log::AttemptLog;
-use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::{AttemptResult, Cluster, OperationAttempt};
+use schism_checks::history::{Acknowledger, History, Operation, OperationStatus};
+use schism_checks::linearizability::sequential_model::Model;
+use schism_run::RunPlan;
+use schism_run::clients::attempt_log::AttemptLog;
+use schism_run::systems::client_protocol::ClientReply;
+use schism_run::systems::{AttemptResult, Cluster, OperationAttempt};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::panic_capture;
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};

@@ -5,7 +5,7 @@ use crate::failure_report::display_path;
 use crate::repro_command::repro_command;
 use crate::test_driver::TestDriver;
 use crate::test_settings::REPLAY_VAR;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::RunSpec;
 use schism_search::runner::{Capture, RunSummary, Runner};
 use std::path::Path;

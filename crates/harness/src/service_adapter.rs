@@ -5,13 +5,13 @@ use crate::consistency::HistoryCheck;
 use crate::convergence_checker::{ConvergenceChecker, FinalReads};
 use crate::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use crate::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
-use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::{
+use schism_checks::linearizability::sequential_model::Model;
+use schism_run::systems::client_protocol::ClientReply;
+use schism_run::systems::{
     AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ReconfigureFuture, ReconfigureRequest,
     SystemProperties, SystemUnderTest,
 };
-use schism_core::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
+use schism_run::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, RunSpec, SweepTolerance};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};

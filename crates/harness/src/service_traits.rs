@@ -1,8 +1,8 @@
 //! The traits that describe a user's service to the harness: its nodes, its client, and its model.
 
 use crate::consistency::Consistency;
-use schism_check_core::linearizability::sequential_model::Model;
-use schism_core::systems::{
+use schism_checks::linearizability::sequential_model::Model;
+use schism_run::systems::{
     ExecutorRequirement, Observability, OperationText, PromisedAvailability, SystemCapabilities, SystemProperties,
     SystemUnderTest,
 };

@@ -1,6 +1,6 @@
 //! The coverage of a service's own `sometimes!` assertions and `buggify!` fault points.
 
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 use schism_sim::host::instrumentation::{Site, SiteKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use crate::isolated_runner::RunDetails;
 use crate::test_settings::SAVE_VAR;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::ScenarioError;
 use schism_scenario::shrink::{FailedCheck, ShrinkResult};
 use schism_search::sweep::SeedReport;

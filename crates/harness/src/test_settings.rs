@@ -1,6 +1,6 @@
 //! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
 
-use schism_check_core::linearizability::SearchBudget;
+use schism_checks::linearizability::SearchBudget;
 
 /// The environment variable that names a file to replay instead of running seeds.
 pub(crate) const REPLAY_VAR: &str = "SCHISM_REPLAY";

@@ -24,7 +24,7 @@ pub use cluster::node_program::{NodeProtocol, NodeService};
 pub use cluster::process_group::{SALT_VAR, SandboxLauncher, set_launcher};
 
 use program_system::ParseProgramError;
-use schism_core::{System, SystemError};
+use schism_run::{System, SystemError};
 
 /// Returns a system whose nodes are processes of `command` and serve the key-value workload.
 ///

@@ -15,7 +15,7 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::LogIdOf;
 use openraft::{ChangeMembers, Precondition, Raft, RaftMetrics};
-use schism_core::systems::{MembershipChange, ReconfigureResult};
+use schism_run::systems::{MembershipChange, ReconfigureResult};
 use schism_trace::HostId;
 use schism_trace::postcard_encoding::{decode, encode};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use crate::network::MAX_APPEND_HEARTBEATS;
 use openraft::network::RPCOption;
 use openraft::{Config, SnapshotPolicy};
-use schism_core::systems::Deployment;
+use schism_run::systems::Deployment;
 use schism_trace::time::DurationExt;
 use std::time::Duration;
 

@@ -4,10 +4,10 @@
 //! be older than that of an operation that ended before it started (Herlihy and Wing 1990).
 
 use crate::observations::{Observations, OperationResult, ReferenceResponse, StateSource};
-use schism_check_core::history::{History, Operation};
-use schism_check_core::{Certificate, CheckName, Finding, Seconds, Violation};
-use schism_core::ModelCheckResult;
+use schism_checks::history::{History, Operation};
+use schism_checks::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_openraft_core::debug_hash::{hash_text, sort_maps_and_sets};
+use schism_run::ModelCheckResult;
 use schism_trace::HostId;
 use std::fmt::{self, Debug};
 
@@ -255,7 +255,7 @@ fn excerpt(text: &str, position: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check_core::history::OperationStatus;
+    use schism_checks::history::OperationStatus;
     use schism_trace::kv::{Key, Op};
     use schism_trace::time::ScenarioTime;
     use std::ops::Range;

@@ -6,18 +6,18 @@ use crate::node_process::{self, OperationReply, OperationRequest};
 use crate::observations::OperationResult;
 use crate::run_state::RunState;
 use crate::{checker, reference};
-use schism_check_core::CheckName;
-use schism_check_core::history::History;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::verify::CertificateError;
-use schism_core::systems::client_protocol::{ClientReply, send_reconfigure};
-use schism_core::systems::registry::SystemInstance;
-use schism_core::systems::{
+use schism_checks::CheckName;
+use schism_checks::history::History;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::verify::CertificateError;
+use schism_openraft_core::settings::max_round_trip;
+use schism_run::systems::client_protocol::{ClientReply, send_reconfigure};
+use schism_run::systems::registry::SystemInstance;
+use schism_run::systems::{
     AttemptFuture, Cluster, ExecutorRequirement, Observability, OperationAttempt, OperationText, PromisedAvailability,
     PromisedConsistency, ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_core::{ModelCheckResult, ModelChecker};
-use schism_openraft_core::settings::max_round_trip;
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_scenario::{FaultAssumptions, RunSettings};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::NodePanic;

@@ -3,9 +3,9 @@
 
 use clap::Subcommand;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
-use schism_core::System;
 use schism_playground::cli::PlaygroundArgs;
 use schism_playground::engine::Engine;
+use schism_run::System;
 use std::process::ExitCode;
 
 #[derive(Subcommand)]

@@ -1,7 +1,7 @@
 //! The guard against vacuity: a property would also hold if the faults had no effect.
 
 use crate::failure::Failure;
-use schism_core::metrics::situations::Situation;
+use schism_run::metrics::situations::Situation;
 use schism_scenario::CoveragePoint;
 use schism_sim::fault::kinds::FaultKindId;
 use std::fmt;

@@ -2,8 +2,8 @@
 
 use crate::scenario_builder::Schedule;
 use crate::tested_system::TestedSystem;
-use schism_check_core::CheckName;
-use schism_core::{ErrorClass, RunError, RunOutcome};
+use schism_checks::CheckName;
+use schism_run::{ErrorClass, RunError, RunOutcome};
 use schism_scenario::shrink::{self, ShrinkLimits};
 use schism_scenario::{Recording, RunSpec};
 use schism_search::runner::{Capture, RecordingPolicy, RunSummary, determinism};

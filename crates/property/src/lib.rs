@@ -27,7 +27,7 @@ pub use schedules::{check_schedules, every_schedule, power_loss_schedules};
 pub use search::{check_property, config};
 pub use tested_system::TestedSystem;
 
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 
 /// The property that Raft must have in every run.
 ///

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::scenario_builder::{BASE, RESTART_MS, ScenarioBuilder, Schedule};
 use crate::tested_system::{TestedSystem, run_in_parallel};
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 use schism_scenario::Scenario;
 use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::fault::kinds::PowerLoss;

@@ -8,8 +8,8 @@ use crate::scenario_builder::Schedule;
 use crate::tested_system::{TestedSystem, run_in_parallel};
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestError, TestRunner, contextualize_config};
-use schism_check_core::CheckName;
-use schism_core::{RunError, RunOutcome};
+use schism_checks::CheckName;
+use schism_run::{RunError, RunOutcome};
 use schism_search::runner::RunSummary;
 use std::cell::RefCell;
 

@@ -2,8 +2,8 @@
 
 use crate::scenario_builder::{BASE, Schedule};
 use rayon::prelude::*;
-use schism_core::generator::declared_system;
-use schism_core::{RunError, RunOptions, System};
+use schism_run::generator::declared_system;
+use schism_run::{RunError, RunOptions, System};
 use schism_scenario::{DeclaredSystem, Generator, RunSettings, RunSpec};
 use schism_search::runner::{Capture, InProcessRunner, RunSummary, Runner};
 use std::path::{Path, PathBuf};

@@ -81,11 +81,11 @@
 pub mod net;
 pub mod prelude;
 
-pub use schism_core::systems::SystemUnderTest;
 pub use schism_harness::{CallRequest, CallResult, ClientError, Cluster, FaultHandle, HostNames, Service};
 #[cfg(feature = "process")]
 pub use schism_harness::{Program, ProgramError, StopSignal};
 pub use schism_macros::test;
+pub use schism_run::systems::SystemUnderTest;
 /// An error in a system file, with its location and a remedy.
 #[cfg(feature = "system-file")]
 pub use schism_scenario::ScenarioError as SystemFileError;
@@ -123,7 +123,7 @@ pub mod kv {
 
 /// The requests and results of [`SystemUnderTest::reconfigure`].
 pub mod membership {
-    pub use schism_core::systems::{MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
+    pub use schism_run::systems::{MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
     pub use schism_sim::fault::effect::Members;
     pub use schism_trace::HostSet;
 }
@@ -136,7 +136,7 @@ pub mod model {
         Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
         QueueResponse, Register, Set, SetOp, SetResponse,
     };
-    pub use schism_check_core::{Model, OperationTimes};
+    pub use schism_checks::{Model, OperationTimes};
     pub use schism_harness::{Consistency, ConvergentModel, Update, WorkloadModel};
 }
 
@@ -152,8 +152,8 @@ pub mod model {
 /// ```
 #[cfg(feature = "node-program")]
 pub mod node_program {
-    pub use schism_core::System;
     pub use schism_node_protocol::{NodeService, program, program_with_service};
+    pub use schism_run::System;
 }
 
 /// The instants of each clock. A span of any clock is a [`Duration`](std::time::Duration).
@@ -164,6 +164,6 @@ pub mod time {
 /// The items to which the test attribute expands.
 #[doc(hidden)]
 pub mod __private {
-    pub use schism_check_core::SearchBudget;
+    pub use schism_checks::SearchBudget;
     pub use schism_harness::{Isolation, TestLocation, TestSettings};
 }

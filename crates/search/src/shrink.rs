@@ -1,8 +1,8 @@
 //! The shrinker, which reproduces a violation with fewer faults, operations and hosts.
 
 use crate::runner::{Capture, RecordingPolicy, RunSummary, Runner};
-use schism_check_core::Verdict;
-use schism_core::RunError;
+use schism_checks::Verdict;
+use schism_run::RunError;
 use schism_scenario::shrink::{
     FailedCheck, Failure, NotReproducedError, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
     join_check_names, shrink,
@@ -158,7 +158,7 @@ fn completed_trial(run: RunSummary) -> TrialResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::ErrorClass;
+    use schism_run::ErrorClass;
     use schism_scenario::load;
 
     /// A runner whose runs panic if they have a fault, and otherwise reach a limit of the simulator.

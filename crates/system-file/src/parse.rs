@@ -6,7 +6,7 @@ mod hosts;
 use crate::http_spec::{BodyCondition, HttpSpec, RequestError, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
 use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
-use schism_check_core::CheckName;
+use schism_checks::CheckName;
 use schism_harness::{
     ClusterLayout, InitialLeader, ListDefinition, NodeGroup, NodeSelection, PlaceholderDefinitions, Program,
 };

@@ -1,11 +1,11 @@
 //! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
 
 use schism_check::models::{Queue, QueueOp, QueueResponse};
-use schism_check_core::history::{History, Operation, OperationStatus};
-use schism_check_core::linearizability::verify::{CertificateError, verify_model_violation};
-use schism_check_core::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
-use schism_core::{ModelCheckResult, ModelChecker};
+use schism_checks::history::{History, Operation, OperationStatus};
+use schism_checks::linearizability::verify::{CertificateError, verify_model_violation};
+use schism_checks::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
 use schism_harness::WorkloadModel;
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_trace::kv::{Response, Value};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
@@ -167,7 +167,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check_core::history::Acknowledger;
+    use schism_checks::history::Acknowledger;
     use schism_trace::HostId;
     use schism_trace::kv::{Key, Op, RequestId};
     use std::time::Duration;

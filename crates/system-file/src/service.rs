@@ -7,14 +7,14 @@ use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
 use schism_check::models::KeyValue;
-use schism_core::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
-use schism_core::systems::{
-    Deployment, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
-};
-use schism_core::{RunTarget, System, SystemError};
 use schism_harness::{
     CallRequest, CallResult, ClusterLayout, Consistency, PlaceholderDefinitions, Service, run_target_for_service,
 };
+use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
+use schism_run::systems::{
+    Deployment, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
+};
+use schism_run::{RunTarget, System, SystemError};
 use schism_scenario::stores::SYSTEM_FILES;
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, ScenarioError, is_system_file};
 use schism_sim::host::operator_commands::ADD_MEMBER;

@@ -1,10 +1,10 @@
 //! The contents of a system file.
 
 use crate::http_spec::{HttpSpec, RequestParts, ResponseCondition};
-use schism_core::systems::{
+use schism_harness::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
+use schism_run::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
-use schism_harness::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
 use schism_scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
 use schism_sim::host::operator_commands::ADD_MEMBER;
 use schism_trace::HostId;

@@ -2,7 +2,7 @@
 //! [`SiteAvailability::during`].
 
 use crate::terminal_style::pluralize;
-use schism_core::{CompletedRun, OperationCounts, SiteAvailability};
+use schism_run::{CompletedRun, OperationCounts, SiteAvailability};
 
 /// Returns the period that a summary shows: the faults, or the whole run if they overlap no request.
 pub fn main_period(run: &CompletedRun) -> &'static str {

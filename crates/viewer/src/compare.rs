@@ -7,11 +7,11 @@
 //! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
 //!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::generator::generate_for_all;
-use schism_core::metrics::fault_spans::fault_spans;
-use schism_core::{
+use schism_checks::history::{Operation, OperationStatus};
+use schism_checks::{Certificate, CheckName, Verdict, Violation};
+use schism_run::generator::generate_for_all;
+use schism_run::metrics::fault_spans::fault_spans;
+use schism_run::{
     CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, System, execute_with_hooks,
 };
 use schism_scenario::{
@@ -141,7 +141,7 @@ pub struct ResolvedRoleTarget {
 /// Runs every system with the same schedule and script, and compares the histories.
 ///
 /// # Errors
-/// Returns the error of the first system that cannot be run. See [`run`](schism_core::run()).
+/// Returns the error of the first system that cannot be run. See [`run`](schism_run::run()).
 ///
 /// # Panics
 /// Panics if a system under test panics.

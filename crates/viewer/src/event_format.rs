@@ -2,7 +2,7 @@
 
 use super::columnar_encoding::split_variant;
 use super::event_templates::{TemplateSegment, event_template, parse_template};
-use schism_check_core::format_seconds;
+use schism_checks::format_seconds;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{Event, HostId, HostSet, Trace};
 use serde::Deserialize;

@@ -1,11 +1,11 @@
 //! One chronological log of a run: faults, changes of the nodes, their output, the clients' attempts and the violations.
 
 use crate::event_format::describe_event;
-use schism_check_core::history::Operation;
-use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_core::CompletedRun;
-use schism_core::clients::attempt_log::AttemptRecord;
-use schism_core::systems::client_protocol::ClientReply;
+use schism_checks::history::Operation;
+use schism_checks::history::text_escaping::escape_control_chars;
+use schism_run::CompletedRun;
+use schism_run::clients::attempt_log::AttemptRecord;
+use schism_run::systems::client_protocol::ClientReply;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
 use serde::Serialize;

@@ -4,9 +4,9 @@ use super::text::{TextBuilder, simulator_suffix};
 use crate::explanation::{Explanation, Step};
 use crate::terminal_style::Highlight;
 use crate::text_table::{Column, format_rows};
-use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_check_core::{Verdict, format_seconds};
-use schism_core::{CompletedRun, RunOutcome};
+use schism_checks::history::text_escaping::escape_control_chars;
+use schism_checks::{Verdict, format_seconds};
+use schism_run::{CompletedRun, RunOutcome};
 use schism_sim::executor::process_table::NodeExit;
 
 /// The column at which the value of a metric starts.

@@ -8,7 +8,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -1,6 +1,6 @@
 //! JSON Lines output. Each object has `"schema":1` and a `kind`, and the summary comes last.
 
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 use serde::Serialize;
 
 /// The version of the output format.

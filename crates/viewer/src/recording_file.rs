@@ -9,7 +9,7 @@ use super::atomic_file::write_atomic;
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 use schism_scenario::Recording;
 use schism_trace::{Event, MAX_EVENTS, Trace, rng};
 use serde::de::{SeqAccess, Visitor};

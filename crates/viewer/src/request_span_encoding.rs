@@ -1,7 +1,7 @@
 //! A compact encoding of request spans for the HTML viewer, in microseconds. Spans are contiguous, so only their
 //! durations are stored.
 
-use schism_core::metrics::request_spans::{RequestTimeline, SpanKind};
+use schism_run::metrics::request_spans::{RequestTimeline, SpanKind};
 use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -62,7 +62,7 @@ fn row_header(request: &RequestTimeline) -> [i64; 3] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::metrics::request_spans::RequestSpan;
+    use schism_run::metrics::request_spans::RequestSpan;
 
     #[test]
     fn rounded_spans_add_up_to_the_rounded_latency() {

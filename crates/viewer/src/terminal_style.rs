@@ -1,6 +1,6 @@
 //! Text styling: colour, character set and line width. The caller is responsible for detecting terminal capabilities.
 
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use std::borrow::Cow;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 

@@ -1,7 +1,7 @@
 //! The text form of reports.
 
 use crate::terminal_style::{Highlight, TerminalStyle, wrap_with_prefix};
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_sim::sim::SimulatorKind;
 
 /// A builder for report text. The text is wrapped to 80 columns, and coloured or restricted to ASCII as the style

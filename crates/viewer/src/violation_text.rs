@@ -2,8 +2,8 @@
 
 use crate::compare::{CompletionStatus, ObservedResult, OperationDifference};
 use crate::terminal_style::pluralize;
-use schism_check_core::{Verdict, format_seconds};
-use schism_core::{PropertyStatus, PropertyTable, RunOutcome};
+use schism_checks::{Verdict, format_seconds};
+use schism_run::{PropertyStatus, PropertyTable, RunOutcome};
 use schism_trace::kv;
 
 /// The number of certificates per check that reports show by default.

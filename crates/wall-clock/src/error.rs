@@ -1,6 +1,6 @@
 //! The error type for runs on real processes.
 
-use schism_core::{ErrorClass, RunError};
+use schism_run::{ErrorClass, RunError};
 use schism_system_file::clients::ClientFailure;
 use std::io;
 

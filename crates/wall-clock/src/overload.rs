@@ -4,8 +4,8 @@
 //! exclusivity. The other checks must hold under any delay, so their violations always stand.
 
 use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN};
-use schism_check_core::{CheckName, Violation, format_seconds};
-use schism_core::{CompletedRun, InconclusiveReason, UnmetRequirement};
+use schism_checks::{CheckName, Violation, format_seconds};
+use schism_run::{CompletedRun, InconclusiveReason, UnmetRequirement};
 use schism_trace::time::ScenarioTime;
 use schism_viewer::compare::unmet_expectations;
 use std::ops::Range;

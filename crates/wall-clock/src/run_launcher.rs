@@ -7,12 +7,12 @@ use super::running_store::RunningStore;
 use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
-use schism_check_core::CheckName;
-use schism_core::verdict::checks::check_run;
-use schism_core::{
+use schism_checks::CheckName;
+use schism_harness::run_target_for_service;
+use schism_run::verdict::checks::check_run;
+use schism_run::{
     CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement, progress,
 };
-use schism_harness::run_target_for_service;
 use schism_scenario::{RunSettings, RunSpec};
 use schism_sim::disk::linux_namespaces::sandboxed_command;
 use schism_sim::environment::{Diagnosis, Feature};

@@ -1,8 +1,8 @@
 //! A store whose nodes are already running, as its clients and the checks see it.
 
 use schism_check::models::KeyValue;
-use schism_core::systems::{OperationText, SystemProperties, SystemUnderTest};
 use schism_harness::{CallRequest, CallResult, Consistency, Service};
+use schism_run::systems::{OperationText, SystemProperties, SystemUnderTest};
 use schism_sim::host::Host;
 use schism_system_file::clients::{self, StoreClients};
 use schism_system_file::spec::SystemSpec;

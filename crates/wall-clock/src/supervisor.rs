@@ -13,11 +13,11 @@ use super::run_driver::RunDriver;
 use super::running_store::RunningStore;
 use super::scheduling_delay::{DelaySampler, SchedulingDelay};
 use nix::mount::{MsFlags, mount};
-use schism_check_core::history::History;
-use schism_core::clients::{ClientReport, ClusterSimulation};
-use schism_core::systems::Cluster;
-use schism_core::{RunError, RunPlan};
+use schism_checks::history::History;
 use schism_harness::{ClusterLayout, ExpandedProgram, run_target_for_service};
+use schism_run::clients::{ClientReport, ClusterSimulation};
+use schism_run::systems::Cluster;
+use schism_run::{RunError, RunPlan};
 use schism_scenario::{RunSettings, RunSpec};
 use schism_sim::fault::active_faults::Topology;
 use schism_sim::fault::schedule::IneffectiveFault;
@@ -100,7 +100,7 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
         std::process::exit(1);
     });
 
-    schism_core::progress::start_reporting();
+    schism_run::progress::start_reporting();
 
     let request = serde_json::from_str(&line)?;
     let output = supervise(&request).map_err(RunError::from);

@@ -13,9 +13,9 @@ use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel, acknowledged, has_acknowledged, has_operation, named};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -3,9 +3,9 @@
 use super::ConsistencyModel;
 use super::operation_intervals::OperationTimeline;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 

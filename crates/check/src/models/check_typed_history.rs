@@ -1,9 +1,9 @@
 //! Checks a typed history with the model's specialized checker, falling back to the search.
 
 use super::fallback_search::{BUDGET_EXHAUSTED, is_linearizable};
-use schism_check_core::format_seconds;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_checks::format_seconds;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::fmt::Debug;

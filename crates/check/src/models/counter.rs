@@ -22,9 +22,9 @@ use super::check_by_model_name::{
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationSpan, OperationTimeline};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

@@ -2,8 +2,8 @@
 //! that breaks linearizability.
 
 use super::operation_intervals::OperationTimeline;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{
     Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
 };
 use schism_trace::time::ScenarioTime;

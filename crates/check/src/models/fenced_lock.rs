@@ -1,6 +1,6 @@
 //! A lock model with fencing tokens and an optional lease. It is checked by search.
 
-use schism_check_core::linearizability::sequential_model::{Model, OperationTimes};
+use schism_checks::linearizability::sequential_model::{Model, OperationTimes};
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

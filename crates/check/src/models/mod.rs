@@ -1,8 +1,8 @@
 //! Built-in models: registers, queues, sets, counters, logs and locks.
 //!
-//! Each data type has one module with its typed [`Model`](schism_check_core::Model), its specialized checker, and its parser for
+//! Each data type has one module with its typed [`Model`](schism_checks::Model), its specialized checker, and its parser for
 //! events from a file. The specialized checkers decide the histories that tests usually produce. The search in
-//! [`schism_check_core::linearizability::sequential_model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also
+//! [`schism_checks::linearizability::sequential_model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also
 //! be checked for eventual consistency.
 //!
 //! Check a typed history with [`check`](crate::check), and events from a file with a [`NamedModel`]. See [`MODELS`] and

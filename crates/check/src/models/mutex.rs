@@ -10,10 +10,10 @@ use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall as SearchCall};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, OperationRow, RegisterCall};
-use schism_check_core::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
+use schism_checks::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 use schism_trace::time::ScenarioTime;
 
 pub(super) const MODEL: NamedModel = NamedModel {

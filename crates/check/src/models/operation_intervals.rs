@@ -1,9 +1,9 @@
 //! Times, clients and values: the input shared by all specialized checkers, for both typed histories and files.
 
 use crate::history::formats::{Edn, RawHistory, RawOperation};
-use schism_check_core::format_seconds;
-use schism_check_core::history::columnar::{CompletionType, MAX_TIME};
-use schism_check_core::linearizability::sequential_model::Invocation;
+use schism_checks::format_seconds;
+use schism_checks::history::columnar::{CompletionType, MAX_TIME};
+use schism_checks::linearizability::sequential_model::Invocation;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! A combinator that gives each key its own object.
 
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes};
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes};
 
 /// A model with an independent instance of `M` for each key. For example, `PerKey(Log)` models a service with many
 /// logs.

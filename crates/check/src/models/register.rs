@@ -1,8 +1,8 @@
-//! Register and key-value models. They use [`schism_check_core::linearizability`] as their specialized checker.
+//! Register and key-value models. They use [`schism_checks::linearizability`] as their specialized checker.
 
-use schism_check_core::history::columnar::{CompletionType, InternTable, MAX_TIME, OperationRow, RegisterCall};
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
-use schism_check_core::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
+use schism_checks::history::columnar::{CompletionType, InternTable, MAX_TIME, OperationRow, RegisterCall};
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
+use schism_checks::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 use schism_trace::kv::{Op, Response, Value};
 use schism_trace::time::ScenarioTime;
 

@@ -14,9 +14,9 @@ use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::ValueInterner;
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::BTreeMap;
 
 pub(super) const MODEL: NamedModel = NamedModel {

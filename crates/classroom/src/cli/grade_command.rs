@@ -8,7 +8,7 @@ use crate::lessons::{self, LessonFile};
 use crate::report::class_report;
 use crate::report::student_submission::Submission;
 use clap::Args;
-use schism_check_core::history::text_escaping::escape_spreadsheet_cell;
+use schism_checks::history::text_escaping::escape_spreadsheet_cell;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::{CliError, CommandStatus, Terminal, recording_files};

@@ -399,7 +399,7 @@ fn simulate(
     variants: impl Iterator<Item = &'static LessonVariant>,
     seed: u64,
     terminal: &Terminal,
-) -> Result<VariantComparison, schism_core::RunError> {
+) -> Result<VariantComparison, schism_run::RunError> {
     let variants: Vec<_> = variants.collect();
     with_progress(terminal, variants.len(), |on_progress| {
         lessons::compare_with_progress(&*lesson_file.model, variants, seed, on_progress)

@@ -18,7 +18,7 @@ use super::simulation_helpers::{
     LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, span_from_secs, timed_fault,
 };
 use hyper::StatusCode;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_trace::rng;

@@ -13,7 +13,7 @@ use super::predictions::{
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
 use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;
 
@@ -181,7 +181,7 @@ impl RunCache<'_> {
 /// has no simulation. Criteria with the same parameters share one run.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`schism_core::run`].
+/// Returns an error if the simulation cannot be run; see [`schism_run::run`].
 ///
 /// # Panics
 /// Panics if the choice has not been validated or the lesson's code panics.

@@ -15,9 +15,9 @@ use super::replication_helpers::{
     partition_derived_values, percent_served, run_checked, settled_period,
 };
 use super::simulation_helpers::Period;
-use schism_core::{CompletedRun, RunError, System, generate};
 use schism_engines::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{CompletedRun, RunError, System, generate};
 use schism_scenario::{RunSpec, Scenario, SiteConfig};
 use schism_sim::fault::schedule::Fault;
 use schism_trace::kv::Op;

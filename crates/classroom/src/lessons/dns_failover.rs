@@ -19,8 +19,8 @@ use super::simulation_helpers::{
 };
 use hyper::StatusCode;
 use rand::RngExt;
-use schism_core::RunError;
-use schism_core::metrics::request_spans::SpanKind;
+use schism_run::RunError;
+use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};

@@ -15,9 +15,9 @@ use super::replication_helpers::{
     timeout_s,
 };
 use super::simulation_helpers::{Period, timed_fault};
-use schism_check_core::history::OperationStatus;
-use schism_core::{CompletedRun, RunError, generate};
+use schism_checks::history::OperationStatus;
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, RunError, generate};
 use schism_scenario::{RunSpec, Scenario, SiteConfig};
 use schism_sim::fault::kinds::Crash;
 use schism_sim::fault::schedule::{Fault, Target};

@@ -11,7 +11,7 @@ use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
 use super::text_template::TextValues;
 use super::validation_error::ValidationError;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_trace::rng;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -187,7 +187,7 @@ impl LessonText {
     /// A question is skipped if all of its choices are correct or all are wrong.
     ///
     /// # Errors
-    /// Returns an error if a simulation cannot be run; see [`schism_core::run`].
+    /// Returns an error if a simulation cannot be run; see [`schism_run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
             let is_answerable =

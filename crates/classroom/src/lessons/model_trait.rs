@@ -7,8 +7,8 @@ use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
 use super::text_template::TextValues;
 use super::validation_error::ValidationError;
-use schism_core::metrics::request_spans::RequestTimeline;
-use schism_core::{CompletedRun, RunError};
+use schism_run::metrics::request_spans::RequestTimeline;
+use schism_run::{CompletedRun, RunError};
 use schism_scenario::{ScenarioError, TomlDocument};
 use schism_sim::fault::schedule::Fault;
 use schism_trace::digest::Digest;
@@ -125,7 +125,7 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     /// Runs one variant.
     ///
     /// # Errors
-    /// Returns an error if the simulation cannot be run; see [`schism_core::run`].
+    /// Returns an error if the simulation cannot be run; see [`schism_run::run`].
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError>;
 }
 

@@ -15,7 +15,7 @@ use super::predictions::{Measurement, Predictions, Tolerance};
 use super::replication_helpers::partition;
 use super::simulation_helpers::{Period, host_id, paced_arrivals, with_timeout, workload_rng};
 use rand::RngExt;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::fault::schedule::Fault;
 use schism_sim::host::{Host, SimStateAccess};
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 //! A script decides when each node times out, which links work and where each client request goes. The nodes' own
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
-use schism_core::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_engines::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
+use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_scenario::{
     FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
 };

@@ -5,7 +5,7 @@
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::active_faults::{SiteHosts, Topology};
 use schism_sim::fault::kinds::{Isolate, Messages};

@@ -12,8 +12,8 @@ use super::replication_helpers::{
     majority, partition, percent_served, run_checked,
 };
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::{CompletedRun, RunError, RunOptions, System, execute, generate};
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_scenario::{RunSpec, ScriptedOp, SiteConfig};
 use schism_sim::fault::kinds::Crash;
 use schism_sim::fault::schedule::{Fault, Target};

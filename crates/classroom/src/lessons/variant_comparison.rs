@@ -3,7 +3,7 @@
 use super::model_description::LessonVariant;
 use super::model_trait::{LessonModel, VariantResults, VariantSetup};
 use super::predictions::{CheckedClaim, check_predictions};
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::sim::SimulationError;
 use schism_trace::digest::{Digest, DigestHasher, compute};
 use std::sync::OnceLock;
@@ -46,7 +46,7 @@ impl VariantComparison {
 /// Runs the variants in parallel and compares the measurements with the predictions.
 ///
 /// # Errors
-/// Returns the error of the first variant that cannot be run; see [`schism_core::run`].
+/// Returns the error of the first variant that cannot be run; see [`schism_run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.
@@ -142,7 +142,7 @@ fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -
 /// Runs one variant with the given setup.
 ///
 /// # Errors
-/// Returns an error if the simulation cannot be run; see [`schism_core::run`].
+/// Returns an error if the simulation cannot be run; see [`schism_run::run`].
 ///
 /// # Panics
 /// Panics if the lesson's code panics.

@@ -14,8 +14,8 @@ use crate::lessons::raft_script::classroom_systems;
 use crate::report::case_study_view::CaseStudySteps;
 use error::RequestError;
 use lesson_api::LessonRequest;
-use schism_core::System;
 use schism_playground::engine::{Engine, Extension, JsonSeed};
+use schism_run::System;
 use serde::Deserialize;
 use std::error::Error;
 

@@ -1,7 +1,7 @@
 //! The result of `schism check` for one file, for any model.
 
-use schism_check_core::linearizability::Witness;
-use schism_check_core::linearizability::explain::TimelineDetail;
+use schism_checks::linearizability::Witness;
+use schism_checks::linearizability::explain::TimelineDetail;
 use schism_commands::report::Report;
 use schism_viewer::terminal_style::{pluralize, wrap_with_prefix};
 use schism_viewer::text::TextBuilder;

@@ -3,9 +3,9 @@
 use super::check_report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys_shown};
 use schism_check::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use schism_check::models::{ConsistencyModel, NamedModel};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::explain::{TimelineDetail, format_time};
-use schism_check_core::{ModelVerdict, SearchBudget, ViolationEvidence};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::explain::{TimelineDetail, format_time};
+use schism_checks::{ModelVerdict, SearchBudget, ViolationEvidence};
 use schism_trace::time::ScenarioTime;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};

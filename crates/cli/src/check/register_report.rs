@@ -2,11 +2,11 @@
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
 use schism_check::history::formats::{InitialValue, InitialValueError};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
-use schism_check_core::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
-use schism_check_core::linearizability::verify::{self, VerifyError};
-use schism_check_core::linearizability::{
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
+use schism_checks::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
+use schism_checks::linearizability::verify::{self, VerifyError};
+use schism_checks::linearizability::{
     self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
 };
 use schism_viewer::shell_quote;

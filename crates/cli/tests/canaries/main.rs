@@ -8,9 +8,9 @@ mod raft;
 mod recordings;
 mod service;
 
-use schism_check_core::CheckName::{self, *};
-use schism_check_core::Verdict;
-use schism_core::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
+use schism_checks::CheckName::{self, *};
+use schism_checks::Verdict;
+use schism_run::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
 use serde_json::Value as Json;
 use std::process::ExitStatus;
 

@@ -1,10 +1,10 @@
 //! A wrapper that plants a defect in the built-in Raft store.
 
 use crate::{Defect, GARBAGE, PERIOD};
-use schism_core::RunTarget;
-use schism_core::systems::client_protocol::ClientReply;
-use schism_core::systems::{AttemptFuture, Cluster, OperationAttempt, SystemProperties, SystemUnderTest};
 use schism_kv::RAFT;
+use schism_run::RunTarget;
+use schism_run::systems::client_protocol::ClientReply;
+use schism_run::systems::{AttemptFuture, Cluster, OperationAttempt, SystemProperties, SystemUnderTest};
 use schism_scenario::RunSettings;
 use schism_sim::disk::block_device::BlockDevice;
 use schism_sim::executor::host_task::ProcessFuture;

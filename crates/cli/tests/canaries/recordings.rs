@@ -4,7 +4,7 @@ use crate::{Defect, Model, service};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestRunner, contextualize_config};
-use schism_core::{RunOptions, RunTarget, System, execute_target};
+use schism_run::{RunOptions, RunTarget, System, execute_target};
 use schism_scenario::{Recording, RunSettings, RunSpec, Scenario};
 use std::sync::Once;
 

@@ -2,8 +2,8 @@
 
 use crate::{Defect, GARBAGE, PERIOD};
 use schism::prelude::*;
-use schism_core::RunTarget;
 use schism_harness::run_target_for_service;
+use schism_run::RunTarget;
 use schism_scenario::RunSettings;
 use schism_sim::host::lock;
 use schism_trace::time::TrueTime;

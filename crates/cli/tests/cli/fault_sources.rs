@@ -2,9 +2,9 @@
 
 use super::test_dir::{TestDir, assert_mentions};
 use crate::exit;
-use schism_check_core::Verdict;
-use schism_core::{RunError, RunOptions, System, generate};
+use schism_checks::Verdict;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{RunError, RunOptions, System, generate};
 use schism_scenario::{DeclaredSystem, Generator, Measurement, Recording, RunSpec, Scenario, load, load_recording};
 use schism_search::runner::InProcessRunner;
 use schism_search::shrink::Shrinker;

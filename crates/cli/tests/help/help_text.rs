@@ -19,7 +19,7 @@ impl CliExtension for Greeter {
 #[test]
 #[should_panic(expected = "unexpected argument '--no-such-option'")]
 fn invalid_example_is_detected() {
-    schism_core::System::register(schism_kv::SYSTEMS);
+    schism_run::System::register(schism_kv::SYSTEMS);
     assert_examples_parse::<Greeter>();
 }
 

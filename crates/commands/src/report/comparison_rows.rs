@@ -1,9 +1,9 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
 use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
-use schism_check_core::leader_tenures::{acks_during_overlaps, overlaps};
-use schism_check_core::{CheckName, Verdict, format_seconds};
-use schism_core::{CompletedRun, PropertyStatus, WriteOutage};
+use schism_checks::leader_tenures::{acks_during_overlaps, overlaps};
+use schism_checks::{CheckName, Verdict, format_seconds};
+use schism_run::{CompletedRun, PropertyStatus, WriteOutage};
 use schism_viewer::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };

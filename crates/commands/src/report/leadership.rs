@@ -1,7 +1,7 @@
 //! Facts about the leaders of a run, which several reports state in the same way.
 
-use schism_check_core::CheckName;
-use schism_core::CompletedRun;
+use schism_checks::CheckName;
+use schism_run::CompletedRun;
 use schism_trace::EventKind;
 
 /// The shortest duration that does not round to `0.0 s`.

@@ -1,7 +1,7 @@
 //! The log of a run as text, with one line per entry so that it can be searched.
 
-use schism_check_core::format_seconds;
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::format_seconds;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_viewer::event_log::{LogEntry, LogKind};
 use schism_viewer::terminal_style::{Highlight, TerminalStyle};
 

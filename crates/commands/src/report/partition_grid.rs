@@ -1,9 +1,9 @@
 //! The picture of `schism partitions`, with a row for each partition and a column for each system.
 
 use super::report_trait::Report;
-use schism_check_core::leader_tenures::tenures;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::CompletedRun;
+use schism_checks::leader_tenures::tenures;
+use schism_checks::{CheckName, Verdict};
+use schism_run::CompletedRun;
 use schism_sim::fault::schedule::{FaultKind, Target};
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;

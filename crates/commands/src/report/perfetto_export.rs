@@ -4,8 +4,8 @@
 //! thread per client, with operations as slices. A delivered message is a flow from the sender's slice to the
 //! receiver's. Times are in simulated microseconds.
 
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::CompletedRun;
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use schism_viewer::event_format::format_event;

@@ -1,8 +1,8 @@
 //! The reports of a replay, which compare a recording with a new run.
 
 use super::report_trait::Report;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::RunOutcome;
+use schism_checks::{CheckName, Verdict};
+use schism_run::RunOutcome;
 use schism_scenario::{RecordedVerdict, Recording};
 use schism_search::runner::vanished_failure::OtherSchedules;
 use schism_viewer::terminal_style::{Highlight, pluralize};

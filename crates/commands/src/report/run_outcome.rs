@@ -2,9 +2,9 @@
 
 use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
 use super::report_trait::Report;
-use schism_check_core::history::text_escaping::escape_control_chars;
-use schism_check_core::{CheckName, Verdict, format_seconds};
-use schism_core::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
+use schism_checks::history::text_escaping::escape_control_chars;
+use schism_checks::{CheckName, Verdict, format_seconds};
+use schism_run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
 use schism_search::sweep::group_by_reason;
 use schism_viewer::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,

@@ -2,9 +2,9 @@
 
 use super::report_trait::Report;
 use crate::recording_files::format_replay_command;
-use schism_check_core::format_seconds;
-use schism_check_core::history::History;
-use schism_core::System;
+use schism_checks::format_seconds;
+use schism_checks::history::History;
+use schism_run::System;
 use schism_scenario::shrink::{Failure, FaultNecessity, ShrinkResult};
 use schism_scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
 use schism_sim::fault::format;
@@ -229,7 +229,7 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check_core::history::{Operation, OperationStatus};
+    use schism_checks::history::{Operation, OperationStatus};
     use schism_trace::time::ScenarioTime;
 
     #[test]

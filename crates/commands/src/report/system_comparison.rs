@@ -5,8 +5,8 @@ use super::leadership::MIN_DURATION_S;
 use super::report_trait::Report;
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
-use schism_check_core::{CheckName, format_seconds};
-use schism_core::{CompletedRun, ConcurrentLeaders, RunOutcome, WriteResponse};
+use schism_checks::{CheckName, format_seconds};
+use schism_run::{CompletedRun, ConcurrentLeaders, RunOutcome, WriteResponse};
 use schism_viewer::compare::{
     OperationDifference, SystemComparison, has_expectation, resolved_role_targets, unmet_expectations,
 };

@@ -1,8 +1,8 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
-use schism_check_core::CheckName;
-use schism_check_core::leader_tenures::{LeaderTenure, tenures};
-use schism_core::CompletedRun;
+use schism_checks::CheckName;
+use schism_checks::leader_tenures::{LeaderTenure, tenures};
+use schism_run::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};

@@ -6,7 +6,7 @@
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
-use schism_core::{ErrorClass, RunOutcome};
+use schism_run::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
 use schism_search::sweep::REPLACEMENT_OFFSET;

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
     use crate::sweep_results::log::{AbortedSeed, test_header};
     use crate::test_fixtures::passing_outcome;
-    use schism_core::{ErrorClass, RunOutcome};
+    use schism_run::{ErrorClass, RunOutcome};
     use schism_trace::digest;
     use schism_viewer::json_lines;
 

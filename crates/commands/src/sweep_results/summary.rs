@@ -2,8 +2,8 @@
 
 use super::log::{AbortedSeed, LogHeader};
 use crate::CommandStatus;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
+use schism_checks::{CheckName, Verdict};
+use schism_run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
 use schism_scenario::CoveragePoint;
 use schism_search::sweep::{SeedReport, SeedTally, TallyRule};
 use schism_sim::fault::enumeration::ScheduleBound;
@@ -373,7 +373,7 @@ mod tests {
     use crate::report::Report;
     use crate::sweep_results::log::test_header;
     use crate::test_fixtures::{self, split_brain_outcome};
-    use schism_check_core::Violation;
+    use schism_checks::Violation;
     use schism_viewer::terminal_style::TerminalStyle;
     use schism_viewer::text::TextBuilder;
 

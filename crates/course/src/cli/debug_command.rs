@@ -11,7 +11,7 @@ use crate::course::minimizer::{MinimizedFailure, Reduction, RunSize};
 use crate::course::{CourseStep, LoadedTrial, SeedSet};
 use clap::Args;
 use indicatif::ProgressBar;
-use schism_check_core::format_seconds;
+use schism_checks::format_seconds;
 use schism_commands::report::Report;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, MAX_SECONDS, Terminal};

@@ -6,7 +6,7 @@ use crate::course::diagnosis::FailureReason;
 use crate::course::evidence::EvidenceSection;
 use crate::course::trial_runner::FailedRun;
 use crate::course::{Course, CourseStep, Trial};
-use schism_check_core::history::text_escaping::escape_control_chars;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_viewer::TerminalStyle;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use serde::{Serialize, Serializer};

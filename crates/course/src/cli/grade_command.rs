@@ -13,7 +13,7 @@ use crate::course::trial_runner::FailedRun;
 use crate::course::{Course, CourseStep, LoadedStep, LoadedTrial, SeedSet, Trial};
 use clap::Args;
 use schism_commands::{CliError, CommandStatus, Terminal};
-use schism_core::System;
+use schism_run::System;
 use std::path::PathBuf;
 
 /// Arguments of `course grade`.

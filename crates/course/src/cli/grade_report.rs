@@ -9,7 +9,7 @@ use crate::course::{LoadedStep, SeedSet};
 use clap::Args;
 use indicatif::ProgressBar;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism_check_core::history::text_escaping::{escape_control_chars, escape_spreadsheet_cell};
+use schism_checks::history::text_escaping::{escape_control_chars, escape_spreadsheet_cell};
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::{CliError, CommandStatus, Terminal};

@@ -2,9 +2,9 @@
 
 use super::evidence::{EvidenceSection, JournaledRun};
 use super::limits::Limits;
-use schism_check_core::{Certificate, CheckName, Violation};
-use schism_core::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
+use schism_checks::{Certificate, CheckName, Violation};
 use schism_node_protocol::{EventJournal, abbreviate};
+use schism_run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, Role};
 use serde::{Deserialize, Serialize};

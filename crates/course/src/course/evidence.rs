@@ -1,8 +1,8 @@
 //! Selects and describes the events and states that show a failure of a program that reports its Raft state.
 
-use schism_check_core::{CheckName, Violation, format_seconds};
-use schism_core::CompletedRun;
+use schism_checks::{CheckName, Violation, format_seconds};
 use schism_node_protocol::{EventJournal, HandledEvent, RaftSummary, abbreviate, abbreviate_fields, describe_event};
+use schism_run::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
 use serde::{Deserialize, Serialize};

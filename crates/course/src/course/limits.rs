@@ -103,7 +103,7 @@ impl Limits {
 
         let count = usage.amount(resource);
         let unit = resource.unit();
-        let elapsed = schism_check_core::format_seconds(trace.events.last()?.time);
+        let elapsed = schism_checks::format_seconds(trace.events.last()?.time);
         Some(format!(
             "the run had {count} {unit} after {elapsed}, but the trial allows {limit}"
         ))

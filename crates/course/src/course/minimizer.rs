@@ -2,8 +2,8 @@
 
 use super::diagnosis::Diagnosis;
 use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
-use schism_check_core::CheckName;
-use schism_core::{CompletedRun, RunError};
+use schism_checks::CheckName;
+use schism_run::{CompletedRun, RunError};
 use schism_scenario::RunSpec;
 use schism_scenario::shrink::{self, Failure, ShrinkLimits, ShrinkOracle, TrialResult};
 use schism_search::runner::RunSummary;

@@ -24,7 +24,7 @@ pub(crate) mod varied_settings;
 
 use diagnosis::{Diagnosis, FailureReason};
 use limits::Limits;
-use schism_check_core::CheckName;
+use schism_checks::CheckName;
 use schism_node_protocol::NodeService;
 use schism_scenario::Scenario;
 use schism_trace::rng::seed_range::{SeedError, SeedRange};

@@ -11,10 +11,10 @@ pub(crate) mod primary_backup;
 pub(crate) mod raft;
 
 use crate::LEASE;
-use schism_core::systems::Deployment;
-use schism_core::systems::registry::SystemInstance;
-use schism_core::{System, SystemDescriptor, SystemKind};
 use schism_kv::RAFT;
+use schism_run::systems::Deployment;
+use schism_run::systems::registry::SystemInstance;
+use schism_run::{System, SystemDescriptor, SystemKind};
 use schism_scenario::{BUG_PREFIX, RunSettings};
 use std::collections::BTreeMap;
 use std::fmt;

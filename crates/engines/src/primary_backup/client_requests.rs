@@ -3,7 +3,7 @@
 use super::ReplicationPolicy;
 use super::node::PrimaryBackupNode;
 use super::replica::{Epoch, ExecutionResult, Update};
-use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
+use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_trace::kv::{Command, Key, Response};
 use std::rc::Rc;
 

@@ -41,7 +41,7 @@ use crate::node_states::NodeStates;
 use node::PrimaryBackupNode;
 use replica::Replica;
 use safety_rules::{CorrectRules, PrimaryBackupRules};
-use schism_core::systems::{
+use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };

@@ -3,9 +3,9 @@
 //! The primary executes commands and replicates their effects.
 
 use crate::node_states::RowBackedState;
-use schism_core::systems::row_database::DatabaseOpenError;
-use schism_core::systems::typed_rows::{EncodedValue, RowChange};
 use schism_kv::kv::ClientSession;
+use schism_run::systems::row_database::DatabaseOpenError;
+use schism_run::systems::typed_rows::{EncodedValue, RowChange};
 use schism_trace::kv::{Command, Key, RequestId, Response, Value};
 use schism_trace::postcard_encoding::{decode, encode, hash};
 use schism_trace::time::WallTime;

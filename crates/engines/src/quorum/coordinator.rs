@@ -2,7 +2,7 @@
 
 use super::node::QuorumNode;
 use super::replica::{CommandClaim, QueryResult, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
-use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
+use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_trace::EventKind;
 use schism_trace::kv::{Command, Key, Op, Response};
 use std::rc::Rc;

@@ -27,7 +27,7 @@ mod replica;
 use crate::node_states::NodeStates;
 use node::QuorumNode;
 use replica::Replica;
-use schism_core::systems::{
+use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };

@@ -3,10 +3,10 @@
 use super::QuorumConfig;
 use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::node_states::SharedNodeState;
-use schism_core::systems::row_database::Database;
-use schism_core::systems::typed_rows::RowChange;
 use schism_kv::storage::node_supervisor;
 use schism_kv::storage::write_queue::WriteQueue;
+use schism_run::systems::row_database::Database;
+use schism_run::systems::typed_rows::RowChange;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::kv::{Key, RequestId};

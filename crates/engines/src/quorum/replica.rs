@@ -2,8 +2,8 @@
 //! right to execute each command.
 
 use crate::node_states::RowBackedState;
-use schism_core::systems::row_database::DatabaseOpenError;
-use schism_core::systems::typed_rows::{EncodedValue, RowChange};
+use schism_run::systems::row_database::DatabaseOpenError;
+use schism_run::systems::typed_rows::{EncodedValue, RowChange};
 use schism_trace::kv::{Key, RequestId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -38,13 +38,13 @@ mod trace_recorder;
 use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
 use node_event_loop::RaftRsNode;
-use schism_core::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
-    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
-};
 use schism_kv::storage::bootstrap::BootstrapFlag;
 use schism_kv::storage::node_supervisor;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use schism_run::systems::{
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
+};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, lock};
 use schism_trace::HostId;

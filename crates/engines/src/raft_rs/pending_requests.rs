@@ -1,7 +1,7 @@
 //! Client requests that are waiting for a command to be applied or a read to be confirmed.
 
-use schism_core::systems::client_protocol::ClientReply;
 use schism_kv::kv::ApplyResult;
+use schism_run::systems::client_protocol::ClientReply;
 use schism_sim::host::Host;
 use schism_trace::HostId;
 use schism_trace::kv::{Command, RequestId, Response};

@@ -1,6 +1,6 @@
 //! The events that lockstep nodes have handled, with their output and their state afterwards.
 
-use schism_check_core::CheckName;
+use schism_checks::CheckName;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;

@@ -8,7 +8,7 @@ use super::message_router::Mailbox;
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
-use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_sim::executor::host_task::RESTART_DELAY;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_sim::network::sim_network::MessageMeta;

@@ -50,7 +50,7 @@ use message_router::MessageRouter;
 use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
-use schism_core::systems::{
+use schism_run::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
     PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
 };

@@ -1,7 +1,7 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
 use super::{lockstep_process, maelstrom_process};
-use schism_core::SystemError;
+use schism_run::SystemError;
 use schism_trace::kv::{Key, Op};
 use serde::{Deserialize, Serialize};
 

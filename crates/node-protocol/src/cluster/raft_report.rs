@@ -1,10 +1,10 @@
-//! Converts the Raft state that a program reports into trace events. `schism_check_core::raft::check_reported` relies on
+//! Converts the Raft state that a program reports into trace events. `schism_checks::raft::check_reported` relies on
 //! their order: term and role come before the log, except in the first report of a process, which starts with the log
 //! that the process recovered.
 
 use super::abbreviation::abbreviate;
 use super::event_journal::{RaftSummary, RejectedChange};
-use schism_check_core::CheckName;
+use schism_checks::CheckName;
 use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -14,12 +14,10 @@ mod unique_ids;
 use crate::cluster::NodesCluster;
 use crate::cluster::node_program::NodeService;
 use crate::cluster::workload_trait::{NodeWorkload, RequestExchange};
-use schism_check_core::history::{History, Operation, OperationStatus};
-use schism_check_core::linearizability::verify::CertificateError;
-use schism_check_core::{
-    Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds,
-};
-use schism_core::{ModelCheckResult, ModelChecker};
+use schism_checks::history::{History, Operation, OperationStatus};
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::{Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds};
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use serde::de::DeserializeOwned;

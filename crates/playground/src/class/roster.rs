@@ -1,6 +1,6 @@
 //! The students who have joined, and the limits on each phone.
 
-use schism_check_core::history::text_escaping::needs_escaping;
+use schism_checks::history::text_escaping::needs_escaping;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! The reasons why the engine refuses a request.
 
 use super::system_names;
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::{ScenarioError, built_in_sources};
 use schism_trace::rng::seed_range::SeedError;
 

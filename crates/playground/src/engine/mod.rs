@@ -15,7 +15,7 @@ pub use run_config::{JsonSeed, MAX_REQUEST_BYTES};
 
 use error::EngineError;
 use run_config::{PlaygroundRunConfig, generate_for_raft};
-use schism_core::{RunOptions, RunOutcome, System};
+use schism_run::{RunOptions, RunOutcome, System};
 use schism_scenario::{RunInput, RunSpec, Scenario, SiteConfig};
 use schism_sim::fault::effect::{FaultEffect, TargetResolver};
 use schism_sim::fault::kinds::{FaultCatalogueEntry, FaultKind};

@@ -2,8 +2,8 @@
 
 use super::error::EngineError;
 use super::site_edit::replace_sites;
-use schism_core::{System, generate};
 use schism_kv::RAFT;
+use schism_run::{System, generate};
 use schism_scenario::{Recording, Requirements, RunInput, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig};
 use schism_sim::fault::schedule::Fault;
 use schism_sim::fault::timeline::max_flap_transitions;

@@ -25,7 +25,7 @@ pub(crate) mod teacher_view;
 use crate::class::roster::StudentId;
 use players::Players;
 use sale_round::Round;
-use schism_core::{CompletedRun, System};
+use schism_run::{CompletedRun, System};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;

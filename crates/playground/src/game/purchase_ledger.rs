@@ -1,7 +1,7 @@
 //! The outcome of each purchase and the final owner of each seat.
 
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::CompletedRun;
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::CompletedRun;
 use schism_trace::kv::{Op, Response};
 use std::collections::BTreeMap;
 

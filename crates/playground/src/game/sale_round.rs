@@ -4,7 +4,7 @@ use super::Store;
 use super::players::{EAST, Player, PlayerInput, Players, WEST};
 use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, PurchaseOutcomes, SeatRequest};
 use super::server_states::Server;
-use schism_check_core::history::Operation;
+use schism_checks::history::Operation;
 use schism_scenario::{Scenario, find_built_in};
 use schism_trace::kv::Key;
 use schism_trace::rng;

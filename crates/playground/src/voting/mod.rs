@@ -7,7 +7,7 @@
 pub(crate) mod teacher_api;
 
 use crate::class::roster::{Roster, StudentId};
-use schism_check_core::history::text_escaping::escape_spreadsheet_cell;
+use schism_checks::history::text_escaping::escape_spreadsheet_cell;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

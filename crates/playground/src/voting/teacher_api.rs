@@ -11,7 +11,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use schism_core::System;
+use schism_run::System;
 use schism_viewer::html_page::escape_html;
 use schism_viewer::slides::{Deck, DeckError, Presentation};
 use serde::{Deserialize, Serialize};

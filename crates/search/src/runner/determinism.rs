@@ -4,7 +4,7 @@
 //! one of these conditions changes its result.
 
 use super::{Capture, RunSummary, Runner};
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::{Recording, RunSpec};
 use schism_viewer::event_format::describe_digest_mismatch;
 use schism_viewer::recording_file::decode_trace;

@@ -13,10 +13,10 @@ pub mod determinism;
 pub mod vanished_failure;
 pub mod watchdog;
 
-use schism_check_core::Verdict;
-use schism_check_core::history::Operation;
-use schism_core::metrics::situations::{self, Situation};
-use schism_core::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute_catching_panics};
+use schism_checks::Verdict;
+use schism_checks::history::Operation;
+use schism_run::metrics::situations::{self, Situation};
+use schism_run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute_catching_panics};
 use schism_scenario::{Generator, Measurement, Recording, RunSpec, ScriptedOp};
 use schism_sim::host::program_inputs::ProgramInputs;
 use schism_trace::kv::Op;
@@ -34,7 +34,7 @@ pub trait Runner: Sync {
     /// Returns an error if the run has no verdict, which includes a panic.
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError>;
 
-    /// Executes a measurement for [`create_generator`](schism_core::generator::create_generator).
+    /// Executes a measurement for [`create_generator`](schism_run::generator::create_generator).
     ///
     /// # Errors
     /// Returns an error if [`Runner::run`] does.

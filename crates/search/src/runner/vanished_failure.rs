@@ -1,9 +1,9 @@
 //! Tests whether a recorded failure that no longer occurs has been fixed, or is only missed by this schedule.
 
 use super::{Capture, Runner};
-use schism_check_core::Verdict;
-use schism_core::progress::Activity;
-use schism_core::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement};
+use schism_checks::Verdict;
+use schism_run::progress::Activity;
+use schism_run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement};
 use schism_scenario::{Recording, RunSpec};
 use serde::Serialize;
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Detects a run that has stopped making progress.
 
-use schism_core::{ErrorClass, RunError};
+use schism_run::{ErrorClass, RunError};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 

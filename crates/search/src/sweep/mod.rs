@@ -19,7 +19,7 @@ pub use seed_report::{SeedClass, SeedReport};
 pub use tally::{REPLACEMENT_OFFSET, SeedTally, TallyRule};
 pub use untested::{Untested, group_by_reason};
 
-use schism_core::panic_message;
+use schism_run::panic_message;
 use schism_sim::host::lock;
 use std::iter::Peekable;
 use std::panic::{AssertUnwindSafe, catch_unwind};

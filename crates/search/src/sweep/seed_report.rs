@@ -38,7 +38,7 @@ pub struct SeedReport {
     pub reason: String,
     /// The checks that failed, most specific first.
     pub checks: Vec<Failure>,
-    /// The [symptom](schism_check_core::Violation::symptom) of each violation.
+    /// The [symptom](schism_checks::Violation::symptom) of each violation.
     pub symptoms: BTreeSet<String>,
     /// The evidence for the first of `checks`. Empty if there is none.
     pub explanation: String,

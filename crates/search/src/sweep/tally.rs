@@ -12,8 +12,8 @@
 
 use super::seed_report::{SeedClass, SeedReport};
 use super::untested::Untested;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement};
+use schism_checks::{CheckName, Verdict};
+use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement};
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
 use schism_scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use serde::Serialize;

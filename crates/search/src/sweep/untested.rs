@@ -1,7 +1,7 @@
 //! Collects the checks and the kinds of fault that no seed has tested.
 
-use schism_check_core::CheckName;
-use schism_core::{PropertyStatus, RunOutcome};
+use schism_checks::CheckName;
+use schism_run::{PropertyStatus, RunOutcome};
 use schism_sim::fault::kinds::FaultKindId;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;

@@ -201,7 +201,7 @@ fn is_worth_keeping(line: &str) -> bool {
     let is_backtrace = [" ", "stack backtrace:", "note: "]
         .iter()
         .any(|start| line.starts_with(start));
-    !is_backtrace && !line.starts_with(schism_core::progress::PREFIX) && !line.trim().is_empty()
+    !is_backtrace && !line.starts_with(schism_run::progress::PREFIX) && !line.trim().is_empty()
 }
 
 fn write_line(mut pipe: impl Write, message: &impl Serialize) -> io::Result<()> {

@@ -6,10 +6,10 @@
 //! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
 use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
-use schism_check_core::history::History;
-use schism_check_core::linearizability::verify::CertificateError;
-use schism_check_core::{CheckName, SearchBudget};
-use schism_core::{ModelCheckResult, ModelChecker};
+use schism_checks::history::History;
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::{CheckName, SearchBudget};
+use schism_run::{ModelCheckResult, ModelChecker};
 use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::kv::Response;

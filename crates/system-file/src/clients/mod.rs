@@ -1,6 +1,6 @@
 //! Clients for third-party stores. They run on simulated or real hosts, which [`ClientHosts`] abstracts.
 //!
-//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism_core::clients`]) follow their scripts and
+//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism_run::clients`]) follow their scripts and
 //! record the history. A store client sends one operation at a time and reports what is known about its outcome.
 
 pub mod adapter;
@@ -18,8 +18,8 @@ use adapter::AdapterPipes;
 use lock_workload::{LockChecker, LockWorkload};
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
 use schism_check::models::KeyValue;
-use schism_core::systems::OperationText;
 use schism_harness::{CallRequest, CallResult, ClusterLayout, Consistency, Program};
+use schism_run::systems::OperationText;
 use schism_scenario::HostSettings;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::ip_address::host_address;

@@ -1,9 +1,9 @@
 //! Who led which keys in a run, and which writes reached them. Times are in milliseconds.
 
 use crate::scenarios::Draft;
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::CompletedRun;
-use schism_core::systems::client_protocol::ClientReply;
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::CompletedRun;
+use schism_run::systems::client_protocol::ClientReply;
 use schism_trace::kv::{Op, Response};
 use schism_trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;

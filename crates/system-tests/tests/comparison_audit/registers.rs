@@ -1,7 +1,7 @@
 //! What the history of one key shows. Every write has a value of its own, and there are no deletes.
 
 use crate::leaders::is_confirmed_write;
-use schism_check_core::history::{Operation, OperationStatus};
+use schism_checks::history::{Operation, OperationStatus};
 use schism_trace::kv::{Op, Response};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;

@@ -4,9 +4,9 @@ use crate::leaders::{Ack, Leader, LeaderPair, Leadership, is_confirmed_write, re
 use crate::output::{Output, Row, named_nodes, times_ms};
 use crate::registers::Register;
 use crate::scenarios::{DEADLINE_MS, Draft, Purpose, TIMEOUT_MS, site_name};
-use schism_check_core::history::Operation;
-use schism_core::CompletedRun;
-use schism_core::systems::client_protocol::ClientReply;
+use schism_checks::history::Operation;
+use schism_run::CompletedRun;
+use schism_run::systems::client_protocol::ClientReply;
 use schism_trace::EventKind;
 use schism_trace::kv::{Key, Response};
 use schism_trace::time::ScenarioTime;

@@ -1,9 +1,9 @@
 //! End-to-end tests of the store on each consensus library.
 
 use crate::runs::{assert_passes, new_role, run_seed};
-use schism_check_core::CheckName;
-use schism_core::{CompletedRun, RunOptions, System, run};
+use schism_checks::CheckName;
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, RunOptions, System, run};
 use schism_scenario::{CoveragePoint, Scenario, load};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, MessageKind, Role};

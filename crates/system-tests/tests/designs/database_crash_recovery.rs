@@ -1,7 +1,7 @@
 //! Tests that a third-party database on a simulated disk keeps the right data after a crash or power loss.
 
 use redb::{BackendError, Database, ReadableTable, StorageBackend, TableDefinition};
-use schism_core::RunPlan;
+use schism_run::RunPlan;
 use schism_scenario::Scenario;
 use schism_sim::disk::block_device::BlockDevice;
 use schism_sim::disk::sim_disk::DiskFile;

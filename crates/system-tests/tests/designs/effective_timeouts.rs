@@ -1,9 +1,9 @@
 //! Tests that openraft and raft-rs interpret the timeouts of a scenario alike.
 
 use crate::runs::{assert_passes, new_role, run_seed};
-use schism_core::{CompletedRun, System};
 use schism_engines::RAFT_RS;
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, System};
 use schism_scenario::{Scenario, load};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, MessageKind, Role};

@@ -1,10 +1,10 @@
 //! Tests that injected bugs are detected within a few seeds and that the correct systems pass the same seeds.
 
 use crate::runs::{assert_passes, run_seed};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{RunOptions, execute, generate};
+use schism_checks::{CheckName, Verdict};
 use schism_engines::injected_bugs::Bug;
 use schism_kv::RAFT;
+use schism_run::{RunOptions, execute, generate};
 use schism_scenario::{load, load_input};
 use schism_sim::fault::kinds::{Crash, DiskErrors};
 use schism_sim::fault::schedule::{Fault, Target};

@@ -1,9 +1,9 @@
 //! Tests of raft-rs with replaced machines and learners.
 
 use crate::runs::{assert_passes, run_seed};
-use schism_check_core::CheckName;
-use schism_core::CompletedRun;
+use schism_checks::CheckName;
 use schism_engines::RAFT_RS;
+use schism_run::CompletedRun;
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::Membership;
 use schism_trace::{EventKind, HostId};

@@ -1,10 +1,10 @@
 //! Tests of the guarantees of each replication policy.
 
 use crate::runs::{assert_clean, new_role, run_cluster, use_short_nemesis};
-use schism_check_core::CheckName;
-use schism_core::CompletedRun;
-use schism_core::systems::Deployment;
+use schism_checks::CheckName;
 use schism_engines::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism_run::CompletedRun;
+use schism_run::systems::Deployment;
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
 use schism_sim::fault::schedule::{Fault, MessageChaos};

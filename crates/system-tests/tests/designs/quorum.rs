@@ -1,11 +1,11 @@
 //! Tests of the guarantees and limits of overlapping quorums.
 
 use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_nemesis};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::systems::Deployment;
-use schism_core::{CompletedRun, RunOptions, UnmetRequirement, execute};
+use schism_checks::{CheckName, Verdict};
 use schism_engines::QUORUM;
 use schism_engines::quorum::{QuorumCluster, QuorumRules};
+use schism_run::systems::Deployment;
+use schism_run::{CompletedRun, RunOptions, UnmetRequirement, execute};
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::{FaultKindId, Isolate};
 use schism_sim::fault::schedule::Fault;

@@ -1,6 +1,6 @@
 //! Tests that the stored recordings of injected bugs still replay with the same verdict.
 
-use schism_core::{RunOptions, execute};
+use schism_run::{RunOptions, execute};
 use schism_scenario::load_recording;
 
 #[test]

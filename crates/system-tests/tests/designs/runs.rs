@@ -1,8 +1,8 @@
 //! Starts the runs of these tests, and asserts their verdicts.
 
-use schism_check_core::Verdict;
-use schism_core::systems::Cluster;
-use schism_core::{CompletedRun, RunOptions, RunOutcome, RunTarget, System, execute_target, run};
+use schism_checks::Verdict;
+use schism_run::systems::Cluster;
+use schism_run::{CompletedRun, RunOptions, RunOutcome, RunTarget, System, execute_target, run};
 use schism_scenario::Scenario;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::fault::nemesis::Nemesis;

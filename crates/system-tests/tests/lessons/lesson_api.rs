@@ -8,7 +8,7 @@ use schism_classroom::lessons::question::{AnswerChoice, find_choice_letter};
 use schism_classroom::lessons::raft_script::classroom_systems;
 use schism_classroom::lessons::{builtin_lessons, find_lesson};
 use schism_classroom::report::student_submission::Submission;
-use schism_core::System;
+use schism_run::System;
 use serde_json::{Value, json};
 
 /// `schism-playground` has its own list of the names, because it does not contain the systems.

@@ -3,14 +3,14 @@
 
 use crate::harness::spawn_drop_recorders;
 use schism::host::Host;
-use schism_core::RunPlan;
-use schism_core::clients::ClusterSimulation;
-use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
-use schism_core::systems::{
+use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_run::RunPlan;
+use schism_run::clients::ClusterSimulation;
+use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
+use schism_run::systems::{
     Cluster, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities,
     SystemProperties, SystemUnderTest,
 };
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use schism_scenario::Scenario;
 use schism_search::runner::determinism;
 use schism_sim::executor::host_task::ProcessFuture;

@@ -3,9 +3,9 @@
 use crate::harness::run_service;
 use schism::host::BlockDevice;
 use schism::prelude::*;
-use schism_check_core::CheckName;
-use schism_core::CompletedRun;
+use schism_checks::CheckName;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_run::CompletedRun;
 use schism_scenario::Scenario;
 use schism_trace::EventKind;
 use schism_trace::kv::Command;

@@ -27,7 +27,7 @@ mod simulated {
 
     use schism::host::Host;
     use schism::net;
-    use schism_core::RunPlan;
+    use schism_run::RunPlan;
     use schism_scenario::Scenario;
     use schism_sim::executor::host_task::ProcessFuture;
     use schism_sim::sim::simulate;

@@ -2,7 +2,7 @@
 
 use schism::host::Host;
 use schism::time::TrueTime;
-use schism_core::RunPlan;
+use schism_run::RunPlan;
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::event_recorder::EventRecorder;

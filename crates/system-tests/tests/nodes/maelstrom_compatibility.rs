@@ -1,7 +1,7 @@
 //! Tests of Maelstrom compatibility: forwarding with the original sender, and built-in services.
 
 use super::{PARTITION, THREE_NODES, assert_passes, failed_checks, run_program, write_python_program};
-use schism_check_core::CheckName;
+use schism_checks::CheckName;
 use schism_node_protocol::NodeService;
 
 /// A program that forwards every request to the first node. It keeps the client as the sender, so the first node

@@ -1,9 +1,9 @@
 //! Tests of unmodified Maelstrom programs, which run as simulated processes.
 
 use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, RunOptions, run};
+use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
+use schism_run::{CompletedRun, RunOptions, run};
 use schism_trace::{EventKind, HostId};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -8,10 +8,10 @@ mod raft_reports;
 mod test_attribute;
 mod untested_requests;
 
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
+use schism_checks::{CheckName, Verdict};
 use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
+use schism_run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
 use schism_scenario::Scenario;
 use std::path::Path;
 use std::process::Command;

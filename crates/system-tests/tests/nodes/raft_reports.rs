@@ -2,7 +2,7 @@
 //! request, and compacts all but the last of every four entries.
 
 use super::{ONE_SECOND, example_path, run_program, write_python_program};
-use schism_check_core::{CheckName, Verdict};
+use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::NodeService;
 use schism_trace::EventKind;
 use std::process::Command;

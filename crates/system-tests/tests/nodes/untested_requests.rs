@@ -1,9 +1,9 @@
 //! Tests that a node cannot pass by refusing or ignoring requests, and that it need not use its links to pass.
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::CompletedRun;
+use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::NodeService;
+use schism_run::CompletedRun;
 use schism_viewer::compare::compare_runs;
 use schism_viewer::violation_text::describe_system_difference;
 

@@ -2,9 +2,9 @@
 
 use crate::ENGINE;
 use crate::requests::{error_message, send};
-use schism_core::{RunOptions, generate};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::engine::EngineRequest;
+use schism_run::{RunOptions, generate};
 use schism_scenario::{Recording, RunInput, Scenario};
 use schism_sim::fault::kinds::FaultKind;
 use schism_viewer::compare::compare;

@@ -1,14 +1,14 @@
 //! Tests of the statements that the game's pages make about a round.
 
-use schism_check_core::history::Operation;
-use schism_core::clients::InteractiveCustomers;
-use schism_core::{RunHooks, RunOptions, execute_with_hooks, generate, run};
+use schism_checks::history::Operation;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::game::players::{EAST, WEST};
 use schism_playground::game::purchase_ledger::{PurchaseLedger, SeatRequest, receipt_holders};
 use schism_playground::game::round_runner::{RoundDriver, open_sale};
 use schism_playground::game::sale_round::{BreakableComponent, Round};
 use schism_playground::game::{GameState, Store};
+use schism_run::clients::InteractiveCustomers;
+use schism_run::{RunHooks, RunOptions, execute_with_hooks, generate, run};
 use schism_scenario::find_built_in;
 use schism_sim::host::sim_state::SimState;
 use schism_trace::Role;

@@ -1,6 +1,6 @@
 //! Tests that a seed gives the same run on the wall clock as in the simulator.
 
-use schism_core::System;
+use schism_run::System;
 use schism_scenario::load;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_wall_clock::cli::store_runs::{generate, resolve_system};
@@ -18,7 +18,7 @@ fn swarm_gives_the_run_that_the_simulator_executes() {
     let system = System::from_trusted_name("etcd").unwrap();
 
     for seed in 0..3 {
-        let simulated = schism_core::generate(scenario.clone(), system, seed).unwrap();
+        let simulated = schism_run::generate(scenario.clone(), system, seed).unwrap();
         assert_eq!(simulated.settings.topology().node_count, 5);
         assert_eq!(generate(scenario.clone().into(), &stores, seed).unwrap(), [simulated]);
     }

@@ -1,11 +1,11 @@
 //! Tests of comparisons, and of the expectations of a scenario.
 
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run, scenario};
-use schism_check_core::history::OperationStatus;
-use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::generator::generate_for_all;
-use schism_core::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
+use schism_checks::history::OperationStatus;
+use schism_checks::{Certificate, CheckName, Verdict, Violation};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::generator::generate_for_all;
+use schism_run::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
 use schism_scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
 use schism_viewer::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
 use std::time::Duration;

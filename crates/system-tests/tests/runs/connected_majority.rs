@@ -1,7 +1,7 @@
 //! Tests the check that a connected majority serves requests.
 
-use schism_core::{LivenessResult, RunOptions, run};
 use schism_kv::RAFT;
+use schism_run::{LivenessResult, RunOptions, run};
 use schism_scenario::Scenario;
 
 /// Runs five nodes whose leader, n1, has a slow disk and cannot reach n4 and n5 from 5 s to 20 s, with `other_faults`

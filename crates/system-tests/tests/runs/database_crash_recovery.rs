@@ -1,8 +1,8 @@
 //! Crash consistency of the journal. Synced data must survive a power loss at any point of a write or compaction. Any
 //! unsynced data that survives must be a prefix of the later writes.
 
-use schism_core::RunPlan;
-use schism_core::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_run::RunPlan;
+use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;

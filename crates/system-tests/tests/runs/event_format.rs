@@ -189,12 +189,12 @@ fn faults_roles_states_and_results_are_described() {
 /// Every placeholder in an event's description must refer to a field of that event.
 #[test]
 fn event_descriptions_have_no_unresolved_fields() {
-    let options = schism_core::RunOptions::default();
+    let options = schism_run::RunOptions::default();
     let mut kinds = std::collections::BTreeSet::new();
 
     for (scenario, system) in [("every-fault", schism_kv::RAFT), ("chaos", schism_kv::DUAL_PRIMARY)] {
         let scenario = schism_scenario::load(scenario).unwrap();
-        let trace = schism_core::run(&scenario, system, 3, &options).unwrap().trace;
+        let trace = schism_run::run(&scenario, system, 3, &options).unwrap().trace;
         for event in &trace.events {
             let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");

@@ -1,9 +1,9 @@
 //! Tests of the explanation of a failure.
 
 use crate::fixtures;
-use schism_check_core::{Certificate, CheckName, Violation};
-use schism_core::{CompletedRun, RunOptions, run};
+use schism_checks::{Certificate, CheckName, Violation};
 use schism_kv::{DUAL_PRIMARY, RAFT, RAFT_LOCAL_READS};
+use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{Scenario, load};
 use schism_viewer::event_log::event_log;
 use schism_viewer::explanation::Explanation;

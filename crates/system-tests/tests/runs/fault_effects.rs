@@ -1,10 +1,10 @@
 //! Tests of how overlapping faults combine to affect messages and disks.
 
 use crate::fixtures::replay;
-use schism_check_core::Verdict;
-use schism_core::{CompletedRun, RunOptions, run};
+use schism_checks::Verdict;
 use schism_engines::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{CoveragePoint, Scenario, load};
 use schism_sim::fault::kinds::{DiskErrors, Membership};
 use schism_sim::fault::schedule::{Fault, Target};

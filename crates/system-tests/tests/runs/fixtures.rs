@@ -1,7 +1,7 @@
 //! Runs shared by several tests. Each is computed only once.
 
-use schism_core::{CompletedRun, RunOptions, System, execute};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{CompletedRun, RunOptions, System, execute};
 use schism_scenario::{Recording, Scenario, load};
 use schism_viewer::compare::{SystemComparison, compare};
 use std::sync::LazyLock;

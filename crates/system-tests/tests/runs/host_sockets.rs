@@ -1,6 +1,6 @@
 //! Tests of unusual uses of a host's sockets.
 
-use schism_core::RunPlan;
+use schism_run::RunPlan;
 use schism_scenario::load;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;

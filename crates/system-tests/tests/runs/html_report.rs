@@ -1,7 +1,7 @@
 //! Tests of the HTML report and its summary.
 
 use crate::fixtures::{self, SPLIT_BRAIN};
-use schism_core::RunOutcome;
+use schism_run::RunOutcome;
 use schism_scenario::{ExpectedSafety, Scenario};
 use schism_viewer::compare::compare_runs;
 use schism_viewer::html::render_html_report;

@@ -1,8 +1,8 @@
 //! Tests that a run is inconclusive if its faults had no effect.
 
-use schism_check_core::Verdict;
-use schism_core::{RunOptions, RunOutcome, run};
+use schism_checks::Verdict;
 use schism_kv::RAFT;
+use schism_run::{RunOptions, RunOutcome, run};
 use schism_scenario::Scenario;
 
 fn outcome(faults: &str) -> RunOutcome {

@@ -1,8 +1,8 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
-use schism_check_core::Verdict;
-use schism_core::{RunOptions, RunPlan};
+use schism_checks::Verdict;
 use schism_kv::RAFT;
+use schism_run::{RunOptions, RunPlan};
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::definition::FaultFamily;
@@ -327,7 +327,7 @@ fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
     let scenario = Scenario::parse("the test", text).unwrap();
 
     let seed = 0;
-    let outcome = schism_core::run(&scenario, RAFT, seed, &RunOptions::default())
+    let outcome = schism_run::run(&scenario, RAFT, seed, &RunOptions::default())
         .unwrap()
         .outcome;
     assert_eq!(

@@ -1,8 +1,8 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
-use schism_check_core::CheckName;
-use schism_core::{RunOptions, execute, generate};
+use schism_checks::CheckName;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{RunOptions, execute, generate};
 use schism_scenario::RunInput;
 
 const EXTREMES: [&str; 4] = [

@@ -1,10 +1,10 @@
 //! Tests the verdict on a node that panics.
 
 use crate::fixtures;
-use schism_check_core::{Certificate, CheckName, Verdict};
-use schism_core::systems::{Cluster, SystemProperties, SystemUnderTest};
-use schism_core::{RunOptions, RunTarget, execute_target};
+use schism_checks::{Certificate, CheckName, Verdict};
 use schism_kv::RAFT;
+use schism_run::systems::{Cluster, SystemProperties, SystemUnderTest};
+use schism_run::{RunOptions, RunTarget, execute_target};
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;

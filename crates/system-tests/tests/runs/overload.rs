@@ -1,8 +1,8 @@
 //! Tests which failures on the wall clock an overloaded machine excuses.
 
-use schism_check_core::{Certificate, CheckName, Verdict, Violation};
-use schism_core::{CompletedRun, LivenessResult, RunOptions, run};
+use schism_checks::{Certificate, CheckName, Verdict, Violation};
 use schism_kv::RAFT;
+use schism_run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_scenario::Scenario;
 use schism_trace::time::ScenarioTime;
 use schism_viewer::compare::unmet_expectations;

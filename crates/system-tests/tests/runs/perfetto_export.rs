@@ -2,7 +2,7 @@
 
 use crate::fixtures::failing_run;
 use schism_commands::report::perfetto_export::to_perfetto;
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId, Role};
 use serde_json::Value;

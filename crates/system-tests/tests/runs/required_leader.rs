@@ -1,9 +1,9 @@
 //! Tests that a run is inconclusive if the wrong node leads when its faults start.
 
-use schism_check_core::Verdict;
-use schism_core::{RunOptions, System, run};
+use schism_checks::Verdict;
 use schism_engines::QUORUM;
 use schism_kv::RAFT;
+use schism_run::{RunOptions, System, run};
 use schism_scenario::Scenario;
 
 fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, String) {

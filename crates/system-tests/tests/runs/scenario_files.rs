@@ -1,8 +1,8 @@
 //! Tests that the built-in scenarios are valid and that every scenario round-trips through TOML.
 
 use proptest::prelude::*;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::generate;
+use schism_checks::{CheckName, Verdict};
+use schism_run::generate;
 use schism_scenario::recorded_inputs::RecordedInputs;
 use schism_scenario::{
     AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, LatencyConfig, RecordedLeaders, RecordedVerdict,
@@ -116,7 +116,7 @@ fn builtin_scenarios_have_reads_and_cas() {
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {
         let path = format!("{}/../../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-        let copied = schism_scenario::load_input(&path, Some(&schism_core::System::names()));
+        let copied = schism_scenario::load_input(&path, Some(&schism_run::System::names()));
         assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
     }
 }

@@ -1,8 +1,8 @@
 //! Tests that clients find a second leader, and that a run does not pass if they could have but did not.
 
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, RunOptions, System, UnmetRequirement, WriteResponse, run};
+use schism_checks::{CheckName, Verdict};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{CompletedRun, RunOptions, System, UnmetRequirement, WriteResponse, run};
 use schism_scenario::Scenario;
 
 /// Runs a scenario in which the link between two servers fails, and the clients still reach both.

@@ -1,8 +1,8 @@
 //! Tests of the shrinker on real runs.
 
-use schism_check_core::CheckName;
-use schism_core::{RunOptions, System};
+use schism_checks::CheckName;
 use schism_kv::{DUAL_PRIMARY, RAFT_LOCAL_READS};
+use schism_run::{RunOptions, System};
 use schism_scenario::shrink::{Failure, ShrinkLimits};
 use schism_scenario::{Recording, RunSpec, Scenario, load};
 use schism_search::runner::InProcessRunner;

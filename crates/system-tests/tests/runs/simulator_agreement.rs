@@ -5,9 +5,9 @@
 //! runs more seeds, and prints the differences in availability.
 
 use rayon::prelude::*;
-use schism_check_core::leader_tenures::tenures;
-use schism_core::{CompletedRun, OperationCounts, RunOptions, RunOutcome, System, run};
+use schism_checks::leader_tenures::tenures;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{CompletedRun, OperationCounts, RunOptions, RunOutcome, System, run};
 use schism_scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::rng::seed_range::SeedRange;

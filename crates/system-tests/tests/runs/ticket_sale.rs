@@ -1,10 +1,10 @@
 //! Tests that a ticket sale with interactive customers replays identically from its recording.
 
 use crate::fixtures::replay;
-use schism_check_core::history::Operation;
-use schism_core::clients::InteractiveCustomers;
-use schism_core::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
+use schism_checks::history::Operation;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::clients::InteractiveCustomers;
+use schism_run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
 use schism_scenario::find_built_in;
 use schism_sim::fault::kinds::{Crash, Partition, Pause};
 use schism_sim::fault::schedule::{FaultKind, Target};

@@ -2,10 +2,10 @@
 //! must replay without the trigger.
 
 use crate::fixtures::replay;
-use schism_core::generator::create_generator;
-use schism_core::{CompletedRun, RunOptions, run};
 use schism_engines::RAFT_RS;
 use schism_kv::RAFT;
+use schism_run::generator::create_generator;
+use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{Scenario, load};
 use schism_search::runner::{InProcessRunner, Runner};
 use schism_sim::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};

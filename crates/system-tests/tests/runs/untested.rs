@@ -1,9 +1,9 @@
 //! Tests that a pass names the checks and the kinds of fault that it has not tested.
 
 use crate::fixtures::passing_run;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
+use schism_checks::{CheckName, Verdict};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
 use schism_scenario::Scenario;
 use schism_search::sweep::Untested;
 use schism_sim::fault::kinds::FaultKindId;

@@ -4,7 +4,7 @@ use crate::fixtures::{self, SPLIT_BRAIN};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::ZlibDecoder;
-use schism_check_core::history::Operation;
+use schism_checks::history::Operation;
 use schism_trace::kv::Response;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind};

@@ -1,8 +1,8 @@
 //! The logs and the Raft state of several nodes, side by side.
 
 use super::ViolationContext;
-use schism_check_core::format_seconds;
-use schism_check_core::raft::{NodeSummary, StoredEntry, summarize_nodes};
+use schism_checks::format_seconds;
+use schism_checks::raft::{NodeSummary, StoredEntry, summarize_nodes};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, Role};
 use serde::Serialize;

@@ -10,9 +10,9 @@ pub use log_table::LogTable;
 pub use steps::Step;
 
 use crate::text::split_certificate;
-use schism_check_core::history::Operation;
-use schism_check_core::{Certificate, Violation};
-use schism_core::CompletedRun;
+use schism_checks::history::Operation;
+use schism_checks::{Certificate, Violation};
+use schism_run::CompletedRun;
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, HostId, HostSet};

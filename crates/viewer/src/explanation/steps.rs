@@ -6,10 +6,10 @@
 use super::ViolationContext;
 use crate::event_format::describe_event_with;
 use crate::terminal_style::pluralize;
-use schism_check_core::format_seconds;
-use schism_check_core::history::columnar::MAX_TIME;
-use schism_check_core::history::{Operation, OperationStatus};
-use schism_core::metrics::fault_spans::fault_spans;
+use schism_checks::format_seconds;
+use schism_checks::history::columnar::MAX_TIME;
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::metrics::fault_spans::fault_spans;
 use schism_trace::kv::{Key, RequestId, Value};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};

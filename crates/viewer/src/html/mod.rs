@@ -6,7 +6,7 @@ mod summary_cards;
 pub mod viewer_data;
 
 use crate::compare::SystemComparison;
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 
 /// Renders an HTML report that shows runs of the same schedule side by side. `command` is the command that reproduces
 /// them.

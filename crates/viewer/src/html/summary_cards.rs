@@ -6,8 +6,8 @@ use crate::compare::{SystemComparison, has_expectation, unmet_expectations};
 use crate::html_page::escape_html;
 use crate::terminal_style::pluralize;
 use crate::violation_text::{format_certificates, format_properties};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, RunOutcome};
+use schism_checks::{CheckName, Verdict};
+use schism_run::{CompletedRun, RunOutcome};
 
 /// The number of leading digits of a digest that are shown.
 const SHORT_DIGEST_LENGTH: usize = 12;

@@ -4,7 +4,7 @@ use crate::slides::error::{DeckError, SlideError, find_name};
 use crate::slides::presentation::Presentation;
 use crate::slides::shown_run::ShownRun;
 use crate::slides::slide::Slide;
-use schism_core::{RunOptions, System, run};
+use schism_run::{RunOptions, System, run};
 use schism_scenario::{Scenario, ScenarioError, TomlDocument, built_in_sources, normalize_line_endings};
 use schism_trace::rng::hash_bytes;
 use serde::Deserialize;

@@ -1,6 +1,6 @@
 //! The reasons why slides cannot be presented.
 
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_scenario::ScenarioError;
 use schism_scenario::name_suggestions::allowed_names_help;
 

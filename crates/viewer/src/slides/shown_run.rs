@@ -1,7 +1,7 @@
 //! A run that slides can show, and its encoding for the page.
 
 use crate::html::viewer_data::{compress_to_base64, runs_to_json};
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 

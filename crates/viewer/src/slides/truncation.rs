@@ -1,9 +1,9 @@
 //! Removes the end of a run, so that a page cannot show it.
 
 use crate::slides::presentation::Presentation;
-use schism_check_core::history::OperationStatus;
-use schism_check_core::history::columnar::MAX_TIME;
-use schism_core::CompletedRun;
+use schism_checks::history::OperationStatus;
+use schism_checks::history::columnar::MAX_TIME;
+use schism_run::CompletedRun;
 use schism_trace::time::ScenarioTime;
 
 /// Removes the events, responses and faults after `until`. The outcome remains that of the whole run.

@@ -2,7 +2,7 @@
 
 use crate::run_launcher::{NamedStore, RealRun, run_on_real_processes};
 use schism_commands::{CliError, Terminal};
-use schism_core::{RunOptions, System};
+use schism_run::{RunOptions, System};
 use schism_scenario::{DeclaredSystem, Generator, RunInput, RunSpec, StartDate, is_program};
 use schism_system_file::spec::SystemSpec;
 

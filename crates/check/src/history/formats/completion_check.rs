@@ -6,7 +6,7 @@
 
 use super::edn_parser::Edn;
 use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure, reports_success};
-use schism_check_core::history::columnar::CompletionType;
+use schism_checks::history::columnar::CompletionType;
 use std::mem::discriminant;
 
 /// Operations whose invocation or completion must have a value.

@@ -3,7 +3,7 @@
 //! Every JSON value is also an EDN value. Other EDN syntax is skipped correctly.
 
 use super::FormatError;
-use schism_check_core::history::columnar::InternedValue;
+use schism_checks::history::columnar::InternedValue;
 use std::borrow::Cow;
 
 /// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.

@@ -1,8 +1,8 @@
 //! Initial register values as given on the command line: `0`, `"text"`, `7=0` or `"x y"="text"`.
 
 use super::{literal_id, literal_number};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{InternTable, InternedValue};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{InternTable, InternedValue};
 use std::collections::BTreeMap;
 use std::fmt;
 

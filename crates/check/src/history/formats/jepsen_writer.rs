@@ -1,8 +1,8 @@
 //! Writer for Jepsen's EDN format. The `event_parser` module reads it.
 
 use super::format_id;
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{
     CompletionType, InternTable, InternedValue, NemesisEvent, OperationRow, RegisterCall,
 };
 use schism_trace::time::ScenarioTime;

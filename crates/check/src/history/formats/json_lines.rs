@@ -18,8 +18,8 @@
 use super::edn_parser::{Edn, EdnReader};
 use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure};
 use super::{FIRST_NAME_ID, FormatError, Interner, check_time, format_id, sort_by_invocation};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
 use schism_trace::time::ScenarioTime;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor};

@@ -28,8 +28,8 @@ pub use raw_history::{RawHistory, RawOperation};
 
 use edn_parser::EdnReader;
 use json_lines::JsonSchema;
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{InternTable, InternedValue, MAX_TIME};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{InternTable, InternedValue, MAX_TIME};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -12,8 +12,8 @@
 use super::edn_parser::{Edn, EdnReader};
 use super::outcome_fields::{ReportedFailure, check_no_failure, reports_success};
 use super::{FIRST_NAME_ID, FormatError, Interner, check_time, sort_by_invocation};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism_trace::time::ScenarioTime;
 use serde_json::json;
 use std::fmt::Write;

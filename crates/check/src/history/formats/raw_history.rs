@@ -7,7 +7,7 @@ use super::completion_check::{UPDATE_OPS, check_completion};
 use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, check_no_failure};
 use super::{FormatError, Interner, check_time};
-use schism_check_core::history::columnar::{CompletionType, InternedValue, NemesisEvent};
+use schism_checks::history::columnar::{CompletionType, InternedValue, NemesisEvent};
 use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,8 +8,8 @@ use super::edn_parser::Edn;
 use super::outcome_fields::StateError;
 use super::raw_history::{RawHistory, RawOperation, locate_error};
 use super::{FIRST_NAME_ID, FormatError, Interner};
-use schism_check_core::history::ColumnarHistory;
-use schism_check_core::history::columnar::{CompletionType, InternTable, OperationRow, RegisterCall};
+use schism_checks::history::ColumnarHistory;
+use schism_checks::history::columnar::{CompletionType, InternTable, OperationRow, RegisterCall};
 
 impl RawHistory {
     /// Converts the operations to register operations, with one register per key.

@@ -2,9 +2,9 @@
 
 use super::*;
 use proptest::prelude::*;
-use schism_check_core::history::columnar::{CompletionType, OperationRow, RegisterCall};
-use schism_check_core::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
-use schism_check_core::linearizability::{CheckOptions, check_columns};
+use schism_checks::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_checks::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
+use schism_checks::linearizability::{CheckOptions, check_columns};
 use schism_trace::time::ScenarioTime;
 
 mod contradictory_completions;

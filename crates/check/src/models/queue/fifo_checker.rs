@@ -21,8 +21,8 @@
 
 use crate::models::fallback_search::{self, IndexedCall};
 use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of values to list when explaining why the queue was not empty.

@@ -7,9 +7,9 @@ use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgemen
 use super::operation_intervals::OperationTimeline;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use fifo_checker::{Dequeue, QueueHistory, QueueOps};
-use schism_check_core::history::columnar::CompletionType;
-use schism_check_core::linearizability::SearchBudget;
-use schism_check_core::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
+use schism_checks::history::columnar::CompletionType;
+use schism_checks::linearizability::SearchBudget;
+use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
 use serde::{Deserialize, Serialize};
 use std::cell::LazyCell;
 use std::collections::{BTreeSet, VecDeque};

@@ -3,7 +3,7 @@
 use super::super::{ConsistencyModel, infer_model};
 use super::handwritten_histories::{read, to_edn};
 use super::validity;
-use schism_check_core::SearchBudget;
+use schism_checks::SearchBudget;
 
 /// Returns whether the events are valid, or `None` if the check is inconclusive.
 fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {

@@ -3,8 +3,8 @@
 use super::super::ConsistencyModel::Linearizable;
 use super::super::{MODELS, infer_model};
 use crate::history::formats::{HistoryFileContents, RawHistory, parse_history};
-use schism_check_core::ModelVerdict;
-use schism_check_core::linearizability::SearchBudget;
+use schism_checks::ModelVerdict;
+use schism_checks::linearizability::SearchBudget;
 
 /// A history and its expected verdict.
 struct Case {

@@ -1,8 +1,8 @@
 //! Tests of the general search on a model with one object per key.
 
 use crate::models::{PerKey, Queue, QueueOp, QueueResponse};
-use schism_check_core::linearizability::sequential_model::{SearchVerdict, search_linearizations};
-use schism_check_core::{Invocation, SearchBudget};
+use schism_checks::linearizability::sequential_model::{SearchVerdict, search_linearizations};
+use schism_checks::{Invocation, SearchBudget};
 use schism_trace::time::ScenarioTime;
 use std::ops::Range;
 

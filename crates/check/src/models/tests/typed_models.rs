@@ -4,7 +4,7 @@ use crate::check;
 use crate::models::fallback_search::is_linearizable;
 use crate::models::*;
 use rand::RngExt;
-use schism_check_core::{Invocation, Model, ModelVerdict, SearchBudget};
+use schism_checks::{Invocation, Model, ModelVerdict, SearchBudget};
 use schism_trace::kv::{self, Key, Response};
 use schism_trace::rng::{self, RngStream};
 use schism_trace::time::ScenarioTime;

@@ -6,7 +6,7 @@ use super::super::predictions::Measurement;
 use super::super::request_tracing;
 use super::super::simulation_helpers::{SimulationBuilder, Timing, sleep_until};
 use super::request_log::{RequestLog, RequestRecord};
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::host::Host;
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;

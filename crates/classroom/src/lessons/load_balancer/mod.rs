@@ -19,7 +19,7 @@ use super::model_trait::{
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Predictions, Tolerance};
 use super::simulation_helpers::{LoadPhase, Period, blackhole, paced_arrivals_with_surge, timed_fault};
-use schism_core::RunError;
+use schism_run::RunError;
 use schism_sim::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use simulated_hosts::Sim;

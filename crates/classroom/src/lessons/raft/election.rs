@@ -5,7 +5,7 @@ use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, REMOTE_MS, RaftScript, START_MS};
-use schism_core::RunError;
+use schism_run::RunError;
 use serde::{Deserialize, Serialize};
 
 const SIMULTANEOUS: &str = "simultaneous";

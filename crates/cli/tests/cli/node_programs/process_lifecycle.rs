@@ -5,8 +5,8 @@
 use super::{PARTITION, THREE_NODES, example_path};
 use crate::exit;
 use rustix::process::{Pid, Signal, kill_process};
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, RunOptions, run};
+use schism_checks::{CheckName, Verdict};
+use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::Scenario;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -21,10 +21,6 @@ use buggy_client_service::{BuggyService, LocalState};
 use buggy_log_store::BuggyLogStore;
 use buggy_network::BuggyNetwork;
 use buggy_state_machine::BuggyStateMachine;
-use schism_core::systems::row_database::{Database, DatabaseOpenError};
-use schism_core::systems::{
-    Cluster, Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
-};
 use schism_kv::raft::RaftCluster;
 use schism_kv::raft::client_requests::{RaftClientService, ReadMode};
 use schism_kv::raft::log_store::LogStore;
@@ -36,6 +32,10 @@ use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::state_types::{EngineTypes, Incarnation};
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::storage::{disk_layout, node_supervisor};
+use schism_run::systems::row_database::{Database, DatabaseOpenError};
+use schism_run::systems::{
+    Cluster, Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
+};
 use schism_sim::disk::block_device::MemoryDevice;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, lock};

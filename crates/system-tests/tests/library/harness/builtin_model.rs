@@ -2,7 +2,7 @@
 
 use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
-use schism_check_core::Verdict;
+use schism_checks::Verdict;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use super::run_service;
 use schism::model::ConvergentModel;
 use schism::net::UdpSocket;
 use schism::prelude::*;
-use schism_check_core::Verdict;
+use schism_checks::Verdict;
 use schism_scenario::Scenario;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, BTreeSet};

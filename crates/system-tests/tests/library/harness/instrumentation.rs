@@ -2,8 +2,8 @@
 
 use super::{env_assignment, failure_output, run, run_service};
 use schism::prelude::*;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::RunOutcome;
+use schism_checks::{CheckName, Verdict};
+use schism_run::RunOutcome;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};

@@ -7,7 +7,7 @@
 use super::{failure_output, read_frame, run, run_service, serve, unwrapped, write_frame};
 use schism::host::HostId;
 use schism::prelude::*;
-use schism_check_core::Verdict;
+use schism_checks::Verdict;
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
 use schism_trace::kv::Command;
 use serde::{Deserialize, Serialize};

@@ -2,9 +2,9 @@
 
 use super::{run_service, send_request, serve};
 use schism::prelude::*;
-use schism_check_core::{CheckName, Verdict};
-use schism_core::{CompletedRun, UnmetRequirement};
+use schism_checks::{CheckName, Verdict};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_run::{CompletedRun, UnmetRequirement};
 use schism_scenario::Scenario;
 use schism_trace::kv::Command;
 use std::cell::RefCell;

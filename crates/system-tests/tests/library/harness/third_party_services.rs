@@ -3,7 +3,7 @@
 
 use super::{assert_any_line, failure_output, run_service, send_request, serve};
 use schism::prelude::*;
-use schism_check_core::Verdict;
+use schism_checks::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -203,10 +203,7 @@ impl Service for SlowStart {
         client: &Host,
         call: CallRequest<'_, <Self::Model as Model>::Op>,
     ) -> CallResult<<Self::Model as Model>::Ret> {
-        println!(
-            "called at {}",
-            schism_check_core::format_seconds(client.scenario_time())
-        );
+        println!("called at {}", schism_checks::format_seconds(client.scenario_time()));
         self.0.call(client, call).await
     }
 }

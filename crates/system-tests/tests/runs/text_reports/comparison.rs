@@ -3,9 +3,9 @@
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::{RunOptions, System};
 use schism_engines::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_run::{RunOptions, System};
 use schism_scenario::Scenario;
 use schism_viewer::compare::{SystemComparison, compare, compare_runs};
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};

@@ -1,10 +1,10 @@
 //! Tests of the table at the start of a comparison.
 
 use crate::fixtures::{failing_run, passing_run};
-use schism_check_core::{CheckName, Violation};
+use schism_checks::{CheckName, Violation};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_core::CompletedRun;
+use schism_run::CompletedRun;
 use schism_viewer::compare::compare_runs;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 

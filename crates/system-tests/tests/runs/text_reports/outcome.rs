@@ -2,7 +2,7 @@
 
 use crate::fixtures::failing_run;
 use schism_commands::report::{Report, RunReport};
-use schism_core::RunCounters;
+use schism_run::RunCounters;
 use schism_viewer::TerminalStyle;
 
 #[test]

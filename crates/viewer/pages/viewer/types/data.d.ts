@@ -1,4 +1,4 @@
-// The data that Rust embeds in a report, as far as the viewer reads it. `viewer_data.rs` in schism-core writes it.
+// The data that Rust embeds in a report, as far as the viewer reads it. `viewer_data.rs` in schism-run writes it.
 
 /** Runs of one schedule. Only the report of a single run has a log and an explanation. */
 export interface PageData {

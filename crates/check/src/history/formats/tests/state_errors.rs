@@ -1,7 +1,7 @@
 //! Tests of failures whose error reports the state of a key.
 
 use super::{register, verdict, write_jepsen};
-use schism_check_core::linearizability::{CheckOptions, SearchBudget, check_columns};
+use schism_checks::linearizability::{CheckOptions, SearchBudget, check_columns};
 
 /// Returns the verdict on a write of 1 to key 0 followed by `event`, such as `:fail :cas [0 [1 2]]`, with `error`.
 /// Asserts that it is the same for EDN, for a `history.txt`, and after an export.

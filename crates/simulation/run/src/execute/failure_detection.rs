@@ -1,0 +1,113 @@
+//! Decides whether a run has failed before it is over. Restarting a broken system, and waiting for it to recover, would
+//! otherwise take most of the time of a search.
+
+use crate::clients::{EndCondition, InterimReport};
+use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
+use crate::systems::target_and_checker::RunTarget;
+use crate::verdict::exit_causes::ExitCauses;
+use crate::verdict::process_failures;
+use schism_checks::history::History;
+use schism_checks::{OperationNames, SearchBudget, linearizability, lost_write};
+use schism_sim::sim::{SimOutput, SimProgress, SimulationSpec};
+use schism_trace::time::ScenarioTime;
+
+/// The search steps of one evaluation. The final check decides a history that needs more.
+const MAX_STEPS: u64 = 10_000;
+/// The share of the recovery deadline after which the final reads of a failed run are abandoned, as a divisor.
+const RECOVERY_DIVISOR: u32 = 4;
+
+/// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
+/// is not linearizable. The checks of the trace and of other models run only at the end.
+pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
+    let spec = plan.spec.clone();
+    let cluster = target.cluster.clone();
+    let is_key_value = target.checker.is_none();
+    let quiet_from = spec.quiet_period_start();
+
+    Box::new(move |progress, history, clients| {
+        if cluster.invalid_response().is_some() {
+            return true;
+        }
+        // After the faults, an assertion on the final state may still come to hold.
+        if progress.now < quiet_from && cluster.failed_assertion().is_some() {
+            return true;
+        }
+        if has_failed_process(progress, &spec, history, &clients) {
+            return true;
+        }
+
+        let is_history_invalid = is_key_value && !is_linearizable(history);
+        is_history_invalid && !needs_more_reads(history, &clients, progress.now, quiet_from)
+    })
+}
+
+/// Returns whether a failed run should go on, because further reads may show that a write is lost.
+fn needs_more_reads(history: &History, clients: &InterimReport, now: ScenarioTime, quiet_from: ScenarioTime) -> bool {
+    let abandon_reads_at = quiet_from + clients.recovery / RECOVERY_DIVISOR;
+    if now >= abandon_reads_at {
+        return false;
+    }
+
+    // A read that missed a write within the last election timeout is too recent to be classified.
+    let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
+    may_have_lost_write(history, now - election_timeout)
+}
+
+/// Returns `true` if an assertion has failed so far, or the checks of panics and exits find a violation.
+fn has_failed_process(
+    progress: &SimProgress<'_>,
+    spec: &SimulationSpec,
+    history: &History,
+    clients: &InterimReport,
+) -> bool {
+    let output = progress.process_output();
+    if output.assertions.failure.is_some() {
+        return true;
+    }
+    if output.panics.is_empty() && output.exits.is_empty() {
+        return false;
+    }
+
+    // The checks expect a finished run, so give them the schedule and the trace up to now.
+    let spec = SimulationSpec {
+        schedule: output.schedule.clone(),
+        ..spec.clone()
+    };
+    let output = SimOutput {
+        trace: progress.trace(),
+        ..output
+    };
+    let causes = ExitCauses {
+        output: &output,
+        spec: &spec,
+        history,
+        absences: &clients.absences,
+        recovery: clients.recovery,
+    };
+
+    process_failures::check_panics(&output, &output.panics).is_some()
+        || process_failures::check_exits(&causes).is_some()
+}
+
+fn is_linearizable(history: &History) -> bool {
+    let budget = SearchBudget {
+        steps: MAX_STEPS,
+        ..SearchBudget::default()
+    };
+    linearizability::check(history, budget).is_linearizable() != Some(false)
+}
+
+/// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it
+/// only if the read is from before `settled_at`, and nothing since has contradicted that explanation.
+fn may_have_lost_write(history: &History, settled_at: ScenarioTime) -> bool {
+    let candidates = lost_write::check(history, OperationNames::PutGet);
+    let is_recent = candidates
+        .iter()
+        .filter_map(|lost| lost.certificate.at)
+        .min()
+        .is_some_and(|at| at > settled_at);
+    is_recent
+        || candidates
+            .iter()
+            .any(|lost| !lost_write::may_be_stale_read(lost, history))
+}

@@ -1,0 +1,350 @@
+//! The interface of a system under test, [`Cluster`], and the parts that systems share. A system is written as a real
+//! application would be, using only the [`Host`] API.
+//!
+//! * [`registry`]: finds systems by name.
+//! * [`client_protocol`]: the protocol between clients and nodes.
+//! * [`row_database`], [`typed_rows`]: a journaled row store on a node's disk.
+
+pub mod client_protocol;
+mod properties;
+pub mod registry;
+pub mod row_database;
+mod system_under_test;
+pub(crate) mod target_and_checker;
+pub mod typed_rows;
+
+use schism_checks::history::Operation;
+use schism_scenario::{BootstrapPolicy, RunSettings};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::executor::process_table::NodePanic;
+use schism_sim::fault::effect::Members;
+use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::rpc_transport::RpcError;
+use schism_trace::kv::{Command, Key, Op, Response, Value};
+use schism_trace::time::ScenarioTime;
+use schism_trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::num::NonZeroUsize;
+use std::pin::Pin;
+use std::time::Duration;
+
+use client_protocol::{ClientReply, ClientRequest};
+pub use properties::{
+    ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
+};
+pub use system_under_test::SystemUnderTest;
+
+/// A cluster under test, which owns the state that outlives processes, such as disks.
+///
+/// The methods are behaviour. Whatever selects a check belongs in [`SystemProperties`].
+pub trait Cluster: SystemUnderTest {
+    /// Returns the properties of the system, which do not change during a run.
+    fn properties(&self) -> SystemProperties;
+
+    /// Returns the process of one node. Called again after each restart.
+    fn node_process(&self, host: Host) -> ProcessFuture;
+
+    /// Returns the current key-value map of `node`, even if it has crashed, or `None` if the state is not observable.
+    fn node_state(&self, _node: HostId) -> Option<BTreeMap<Key, Value>> {
+        None
+    }
+
+    /// Returns the name by which reports know the entry of [`Cluster::node_state`] with `key`.
+    fn name_state_field(&self, key: Key) -> String {
+        key.to_string()
+    }
+
+    /// Returns whether `key` may be among the keys that a leader of `scope` serves.
+    fn is_in_scope(&self, _key: Key, _scope: schism_trace::KeyScope) -> bool {
+        true
+    }
+
+    /// Makes one attempt at a client operation. By default, sends a [`ClientRequest`] over the host's transport.
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        Box::pin(attempt.call())
+    }
+
+    /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`. `outcome`
+    /// is its result in the history, if it has one.
+    fn describe_operation(&self, _operation: u32, _op: Op, _outcome: Option<Response>) -> Option<OperationText> {
+        None
+    }
+
+    /// Returns `true` if executing the operation with this ID twice has the same effect as executing it once. A client
+    /// may then retry it after [`ClientReply::Unknown`], even if the system does not deduplicate requests.
+    fn is_idempotent(&self, _operation: u32) -> bool {
+        false
+    }
+
+    /// Returns an error message if the run cannot continue for a reason that does not depend on the seed.
+    fn external_failure(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the first response that no correct system gives.
+    fn invalid_response(&self) -> Option<NodePanic> {
+        None
+    }
+
+    /// Replays a node's input and returns a description of any nondeterminism that this reveals. Called after the run.
+    fn find_nondeterminism(&self) -> Option<String> {
+        None
+    }
+
+    /// Describes each part of the system's workload that the run left untested. Any entry makes the run inconclusive.
+    fn find_untested(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Records that the operation with this ID is about to read the converged state of `node`.
+    fn record_final_read(&self, _operation: u32, _node: HostId) {}
+
+    /// Checks the system's own invariants. Called between the steps of the simulator.
+    fn check_invariants(&self, _now: ScenarioTime) {}
+
+    /// Checks the system's own assertions on its final state. Returns `false` if the run should continue, because they
+    /// do not hold yet.
+    fn check_final_state(&self, _now: ScenarioTime) -> bool {
+        true
+    }
+
+    /// Returns the first of the system's own assertions that failed. Called after the run.
+    fn failed_assertion(&self) -> Option<NodePanic> {
+        None
+    }
+}
+
+impl dyn Cluster {
+    /// Returns the kind of an operation in the system's own terms, such as `put` or `acquire`.
+    pub(crate) fn operation_name(&self, operation: &Operation) -> String {
+        let text = self.describe_operation(operation.id, operation.op, None);
+        let request = text.map_or_else(|| operation.op.to_string(), |text| text.request);
+        request
+            .chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect()
+    }
+}
+
+/// An operation as reports show it.
+#[derive(Debug, Clone)]
+pub struct OperationText {
+    /// The key. Operations on different keys are independent.
+    pub key: u64,
+    /// The request that the nodes receive.
+    pub request: String,
+    /// The response, if there was one and the system can describe it.
+    pub response: Option<String>,
+}
+
+/// An administrator's request to change the members of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MembershipChange {
+    /// The new members. All other nodes are removed.
+    pub members: Members,
+    /// The nodes that have been given a new disk since the last change that succeeded.
+    pub replaced: HostSet,
+}
+
+/// The parameters of one attempt to change the members.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct ReconfigureRequest<'a> {
+    /// The host that sends the request.
+    pub client: &'a Host,
+    /// The node that receives the request.
+    pub node: HostId,
+    /// The requested change.
+    pub change: MembershipChange,
+    /// The request timeout.
+    pub timeout: Duration,
+}
+
+/// The future returned by [`SystemUnderTest::reconfigure`].
+pub type ReconfigureFuture<'a> = Pin<Box<dyn Future<Output = ReconfigureResult> + 'a>>;
+
+/// The result of an attempt to change the members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReconfigureResult {
+    /// The requested nodes are now the only members.
+    Done,
+    /// The node cannot perform the change.
+    Refused {
+        /// The node to try instead, if known.
+        hint: Option<HostId>,
+    },
+    /// The change may have been applied, fully or partly.
+    Unknown,
+}
+
+/// The parameters of one attempt at a client operation.
+#[derive(Debug, Clone, Copy)]
+pub struct OperationAttempt<'a> {
+    /// The client's host.
+    pub client: &'a Host,
+    /// The node that receives the request.
+    pub node: HostId,
+    /// The command, which is the same in every attempt.
+    pub command: Command,
+    /// The client's number, counted across all sites.
+    pub client_id: u32,
+    /// The ID of the operation in the history.
+    pub operation: u32,
+    /// The 0-based index of this attempt.
+    pub number: u32,
+    /// The timeout for this attempt.
+    pub timeout: Duration,
+}
+
+/// The future returned by [`Cluster::attempt`].
+pub type AttemptFuture<'a> = Pin<Box<dyn Future<Output = AttemptResult> + 'a>>;
+
+/// The result of one attempt at a client operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AttemptResult {
+    /// The reply, as seen by the client.
+    pub reply: ClientReply,
+    /// The hash of the response, for the trace.
+    pub hash: u64,
+}
+
+impl From<ClientReply> for AttemptResult {
+    fn from(reply: ClientReply) -> AttemptResult {
+        let hash = match &reply {
+            ClientReply::Ok { outcome, .. } => postcard_encoding::hash(outcome),
+            ClientReply::Refused { .. }
+            | ClientReply::Failed
+            | ClientReply::SessionExpired { .. }
+            | ClientReply::Unknown => 0,
+        };
+        AttemptResult { reply, hash }
+    }
+}
+
+impl OperationAttempt<'_> {
+    /// Returns the ID by which message faults refer to this attempt's request and response.
+    pub fn id(&self) -> AttemptId {
+        AttemptId {
+            operation: self.operation,
+            attempt: self.number,
+        }
+    }
+
+    /// Returns whether this is a write whose request the network has duplicated.
+    pub(crate) fn is_duplicated_write(&self) -> bool {
+        self.command.op.is_write()
+            && self
+                .client
+                .sim_state()
+                .network()
+                .is_request_duplicated(self.client.id(), self.node, self.id())
+    }
+
+    /// Sends the command using the built-in client protocol and waits for the reply.
+    async fn call(self) -> AttemptResult {
+        let payload = postcard_encoding::encode(&ClientRequest { command: self.command });
+        let message_index = Some(self.id().to_message_number());
+        let transport = self.client.transport();
+        let call = transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index);
+
+        let reply = match call.await {
+            Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),
+            Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
+            Err(RpcError::Deadline | RpcError::Broken) => ClientReply::Unknown,
+        };
+        reply.into()
+    }
+}
+
+/// The sites and timing parameters with which a system is configured.
+#[derive(Debug, Clone)]
+pub struct Deployment {
+    /// The sites and their nodes, in order.
+    pub sites: Vec<SiteNodes>,
+    /// The heartbeat interval.
+    pub heartbeat: Duration,
+    /// The minimum and maximum election timeouts.
+    pub election_timeout: (Duration, Duration),
+    /// The time without contact after which a dual-primary node takes over another site's keys, or a backup replaces
+    /// its primary. Also the lease duration.
+    pub takeover_after: Duration,
+    /// The number of log entries between snapshots. `None` uses the system's default.
+    pub snapshot_entries: Option<u64>,
+    /// The number of log entries to keep after they have been included in a snapshot. `None` uses the system's default.
+    pub retained_entries: Option<u64>,
+    /// The number of log entries to pass to the network at a time. `None` uses the system's default.
+    pub entries_per_message: Option<u64>,
+    /// Whether a pre-vote precedes each election. `None` uses the system's default.
+    pub pre_vote: Option<bool>,
+    /// The number of client sessions to keep. `None` uses the system's default.
+    pub max_sessions: Option<NonZeroUsize>,
+    /// See [`row_database::Database::open_with_slack`]. `None` uses the system's default.
+    pub journal_slack_bytes: Option<u32>,
+    /// The longest random delay of a storage call.
+    pub storage_delay: Duration,
+    /// The starts at which a node is told to found the cluster.
+    pub bootstrap: BootstrapPolicy,
+    /// The storage quota of each node of an external program, in bytes. `None` means unlimited.
+    pub disk_bytes: Option<u64>,
+}
+
+/// The nodes of a site.
+#[derive(Debug, Clone)]
+pub struct SiteNodes {
+    /// The site's name.
+    pub name: String,
+    /// The site's nodes, in ascending order.
+    pub nodes: Vec<HostId>,
+    /// Whether this is a witness site, whose nodes vote but serve no clients.
+    pub witness: bool,
+    /// Whether this is a standby site, which is not the home of any key but can take over from other sites.
+    pub standby: bool,
+}
+
+impl Deployment {
+    /// Returns the sites and timing parameters in `settings`.
+    pub fn new(settings: &RunSettings) -> Deployment {
+        let timing = &settings.timing;
+        let sites = settings
+            .topology()
+            .sites
+            .into_iter()
+            .zip(&settings.sites)
+            .map(|(hosts, site)| SiteNodes {
+                name: hosts.name,
+                nodes: hosts.nodes,
+                witness: site.witness,
+                standby: site.standby,
+            });
+
+        Deployment {
+            sites: sites.collect(),
+            heartbeat: timing.heartbeat(),
+            election_timeout: (timing.election_min(), timing.election_max()),
+            takeover_after: settings.takeover_timeout(),
+            snapshot_entries: settings.snapshot_entries,
+            retained_entries: settings.retained_entries,
+            entries_per_message: settings.entries_per_message,
+            pre_vote: settings.pre_vote,
+            max_sessions: settings.max_sessions,
+            journal_slack_bytes: settings.journal_slack_bytes,
+            storage_delay: Duration::from_millis(settings.storage_delay_ms.unwrap_or(0).into()),
+            bootstrap: settings.bootstrap.unwrap_or_default(),
+            disk_bytes: settings.disk_bytes,
+        }
+    }
+
+    /// Returns the nodes of the witness sites.
+    pub fn witnesses(&self) -> HostSet {
+        let sites = self.sites.iter().filter(|site| site.witness);
+        sites.flat_map(|site| site.nodes.iter().copied()).collect()
+    }
+
+    /// Returns all nodes in ascending order.
+    pub fn nodes(&self) -> impl Iterator<Item = HostId> + '_ {
+        self.sites.iter().flat_map(|site| site.nodes.iter().copied())
+    }
+}

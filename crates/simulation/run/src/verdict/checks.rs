@@ -1,0 +1,656 @@
+//! Runs all checks on the output of a simulation and determines the verdict.
+
+use super::exit_causes::ExitCauses;
+use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
+use super::inconclusive::fault_classification::skipped_faults;
+use super::inconclusive::fault_status::{FaultResult, untested_kinds};
+use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
+use super::outcome::{CompletedRun, RunCounters, RunOutcome};
+use super::property_table::PropertyTable;
+use super::recovery_checks::RecoveryResults;
+use super::second_leaders::ConcurrentLeaders;
+use super::{process_failures, promised_properties, warm_up_trial};
+use crate::clients::ClientReport;
+use crate::metrics::{coverage_counts, write_outages};
+use crate::plan::RunPlan;
+use crate::systems::Cluster;
+use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
+use crate::{RunError, metrics};
+use schism_checks::history::{History, OperationStatus};
+use schism_checks::leader_tenures::LeaderOverlap;
+use schism_checks::split_brain::{SplitBrainParams, SplitBrainReport};
+use schism_checks::{Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, lost_write};
+use schism_scenario::{CoveragePoint, RunSpec};
+use schism_sim::executor::process_table::{NodeExit, NodePanic};
+use schism_sim::fault::kinds::FaultKind;
+use schism_sim::fault::schedule::{Fault, Origin};
+use schism_sim::sim::{SimOutput, SimulatorKind};
+use schism_trace::kv::Key;
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{EventKind, Trace, digest};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Runs all checks on the output of a simulation and returns the checked run.
+///
+/// # Errors
+/// Returns an error if the verifier rejects the witness of a linearizability violation.
+pub fn check_run(
+    spec: &RunSpec,
+    target: &RunTarget,
+    mut plan: RunPlan,
+    output: SimOutput,
+    history: History,
+    clients: ClientReport,
+    options: &RunOptions,
+) -> Result<CompletedRun, RunError> {
+    // A long warm-up has extended the time to recover.
+    let rounded_recovery = Duration::from_millis(clients.recovery.whole_millis());
+    plan.load.recovery = plan.load.recovery.max(rounded_recovery);
+    let spec = as_executed(spec, &plan, &output);
+
+    let input = CheckInput {
+        spec: &spec,
+        target,
+        properties: target.cluster.properties(),
+        plan: &plan,
+        output: &output,
+        history: &history,
+        clients: &clients,
+    };
+    let results = input.run_checks(options)?;
+    let split_brains = results.split_brains.clone();
+    let concurrent_leaders = input.find_concurrent_leaders();
+    let (outcome, reasons) = input.decide(results, &concurrent_leaders);
+    let exits = input.explained_exits().cloned().collect();
+
+    let mut run = CompletedRun {
+        spec,
+        plan,
+        outcome,
+        message_faults: output.message_faults,
+        trace: output.trace,
+        history,
+        attempts: clients.attempts,
+        split_brains,
+        concurrent_leaders,
+        requests: BTreeMap::new(),
+        responses: BTreeMap::new(),
+        reasons,
+        bytes_between_nodes: output.bytes_between_nodes,
+        has_named_processes: output.has_named_processes,
+        exits,
+        inputs: output.inputs,
+        program_output: output.program_output,
+    };
+    if target.checker.is_some() {
+        add_operation_texts(&mut run, &*target.cluster);
+    }
+    Ok(run)
+}
+
+/// Adds the requests and responses for which the history of a model other than the key-value store has placeholders.
+fn add_operation_texts(run: &mut CompletedRun, cluster: &dyn Cluster) {
+    for operation in &run.history.operations {
+        let Some(text) = cluster.describe_operation(operation.id, operation.op, operation.outcome()) else {
+            continue;
+        };
+
+        run.requests.insert(operation.id, text.request);
+        if let Some(response) = text.response {
+            run.responses.insert(operation.id, format!("{response:.200}"));
+        }
+    }
+}
+
+/// Returns `spec` with the faults and operations that the simulation has had.
+fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
+    let mut executed = spec.clone();
+    // A service has its own executor, which is closest to `fast`.
+    executed.settings.sim = Some(output.simulator.unwrap_or(SimulatorKind::Fast));
+    executed.script.clone_from(&plan.load.script);
+    executed.faults = plan.faults().to_vec();
+    executed.reactions = spec.reactions.for_replay();
+    executed.skipped_faults.extend(skipped_faults(output));
+    executed
+}
+
+/// The results of the checks of the history.
+#[derive(Default)]
+struct HistoryResults {
+    model: ModelCheckResult,
+    split_brains: Vec<LeaderOverlap>,
+    two_writers: Duration,
+}
+
+struct CheckResults {
+    is_model_checked: bool,
+    violations: Vec<Violation>,
+    split_brains: Vec<LeaderOverlap>,
+    two_writers: Duration,
+    recovery: RecoveryResults,
+}
+
+impl CheckInput<'_> {
+    /// Returns the outcome, and the reasons for which the run is inconclusive.
+    fn decide(&self, results: CheckResults, leaders: &[ConcurrentLeaders]) -> (RunOutcome, Vec<InconclusiveReason>) {
+        let coverage = self.count_coverage_points();
+
+        // A run that has ended early cannot pass, and its later faults have not started.
+        let faults = if self.clients.has_ended_early {
+            Vec::new()
+        } else {
+            self.fault_evidence().results()
+        };
+        let mut reasons = self.inconclusive_reasons(&results, &faults, &coverage);
+        reasons.extend(self.find_untested_leader(leaders));
+
+        let (mut table, missing_evidence) = promised_properties::list(self, &results.recovery.evidence, &faults);
+        let no_violations = &[];
+        table.apply(&missing_evidence, self.model_property(), no_violations);
+
+        // The table always shows missing evidence. It is also a reason, unless too few acknowledgements explain it.
+        let is_explained = reasons
+            .iter()
+            .any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
+        if !is_explained {
+            reasons.extend(missing_evidence);
+        }
+
+        let outcome = self.build_outcome(results, table, &reasons, &faults, coverage);
+        (outcome, reasons)
+    }
+
+    /// Returns a reason for each requirement that the run did not meet, and for each check that could not finish.
+    fn inconclusive_reasons(
+        &self,
+        results: &CheckResults,
+        faults: &[FaultResult],
+        coverage: &BTreeMap<CoveragePoint, u64>,
+    ) -> Vec<InconclusiveReason> {
+        let mut reasons = if self.clients.has_ended_early {
+            inconclusive::reasons_for_early_end(self, results.is_model_checked)
+        } else {
+            inconclusive::find_reasons(self, results.is_model_checked, faults, coverage)
+        };
+        reasons.extend(warm_up_trial::skipped_checks(&results.violations));
+
+        if !results.recovery.is_majority_checked {
+            let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or \
+                           fewer simultaneous link faults";
+            let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
+            reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
+        }
+        reasons
+    }
+
+    fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
+        let HistoryResults {
+            model,
+            split_brains,
+            two_writers,
+        } = self.check_history(options)?;
+        let mut violations = model.violations;
+        self.check_protocol(&mut violations);
+        self.check_processes_and_assertions(&mut violations);
+
+        let recovery = if self.clients.has_ended_early {
+            self.retain_violations_of_prefix(&mut violations);
+            RecoveryResults::for_early_end()
+        } else {
+            self.check_recovery(model.linearizable, &mut violations)
+        };
+
+        if self.clients.invalid_response.is_some() {
+            // Clients discard an invalid response, so the system would seem to have given none.
+            violations.retain(|violation| violation.check.is_safety());
+        }
+        Ok(CheckResults {
+            is_model_checked: model.linearizable.is_some(),
+            violations,
+            split_brains,
+            two_writers,
+            recovery,
+        })
+    }
+
+    /// Checks the history against the system's model.
+    fn check_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
+        let Some(checker) = &self.target.checker else {
+            return self.check_key_value_history(options);
+        };
+        let model = if self.clients.has_ended_early && !checker.accepts_prefix() {
+            ModelCheckResult::default()
+        } else {
+            checker
+                .check(self.history, options.budget)
+                .map_err(RunError::invalid_witness)?
+        };
+
+        // The writes of other models need not conflict, so they are only measured.
+        Ok(HistoryResults {
+            model,
+            split_brains: Vec::new(),
+            two_writers: self.check_split_brain(&BTreeSet::new()).two_writers,
+        })
+    }
+
+    fn check_key_value_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
+        let history = self.history;
+        let report = linearizability::check(history, options.budget);
+        linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
+
+        // A violation in the warm-up points to a wrong description of the system. The rest of the history then says
+        // nothing about the system.
+        if let Some(violation) = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget) {
+            let model = ModelCheckResult {
+                linearizable: Some(false),
+                violations: vec![violation],
+            };
+            return Ok(HistoryResults {
+                model,
+                ..HistoryResults::default()
+            });
+        }
+
+        let non_linearizable_keys: BTreeSet<Key> = report.witnesses().map(|witness| witness.key).collect();
+        let split_brain = self.check_split_brain(&non_linearizable_keys);
+        let mut violations = split_brain.violations;
+
+        // A linearizable history has no lost writes.
+        if !non_linearizable_keys.is_empty() {
+            let has_split_brain = !violations.is_empty();
+            violations.extend(self.explain_missing_writes(has_split_brain));
+        }
+        for witness in report.witnesses() {
+            violations.push(linearizability_violation(witness, history));
+        }
+
+        let model = ModelCheckResult {
+            linearizable: report.is_linearizable(),
+            violations,
+        };
+        Ok(HistoryResults {
+            model,
+            split_brains: split_brain.periods,
+            two_writers: split_brain.two_writers,
+        })
+    }
+
+    fn check_split_brain(&self, non_linearizable_keys: &BTreeSet<Key>) -> SplitBrainReport {
+        let params = SplitBrainParams {
+            non_linearizable_keys,
+            is_in_scope: &|key, scope| self.target.cluster.is_in_scope(key, scope),
+            names: self.operation_names(),
+        };
+        schism_checks::split_brain::check(self.history, &self.output.trace, &params)
+    }
+
+    /// Returns the lost writes, and the repeated writes that make others seem lost.
+    fn explain_missing_writes(&self, has_split_brain: bool) -> Vec<Violation> {
+        let history = self.history;
+        let names = self.operation_names();
+        let missing_writes = lost_write::check(history, names);
+        if has_split_brain {
+            return missing_writes;
+        }
+
+        // Without a split-brain, a write is reported as lost only if nothing else explains its absence.
+        let mut violations = Vec::new();
+        let mut repeated_writes = BTreeSet::new();
+        for missing in missing_writes {
+            if let Some(repeated) = lost_write::explain_by_repeated_write(&missing, history, &self.output.trace, names)
+            {
+                let is_new = repeated_writes.insert(repeated.certificate.operations[0]);
+                if is_new {
+                    violations.push(repeated);
+                }
+            } else if !lost_write::may_be_stale_read(&missing, history) {
+                violations.push(missing);
+            }
+        }
+        violations
+    }
+
+    fn operation_names(&self) -> OperationNames {
+        if self.uses_node_protocol() {
+            OperationNames::WriteRead
+        } else {
+            OperationNames::PutGet
+        }
+    }
+
+    /// Adds the violations of the rules of replication that the trace shows.
+    fn check_protocol(&self, violations: &mut Vec<Violation>) {
+        let trace = &self.output.trace;
+        if self.uses_node_protocol() {
+            let key_value_history = self.target.checker.is_none().then_some(self.history);
+            let broken_rules =
+                schism_checks::raft::check_reported(trace, key_value_history, self.spec.report_options());
+            // A broken rule comes first, because it explains what the clients saw.
+            violations.splice(0..0, broken_rules);
+        } else {
+            violations.extend(schism_checks::raft::check(trace));
+        }
+
+        if self.properties.has_unique_terms {
+            violations.extend(schism_checks::one_leader_per_term::check(trace));
+        }
+        violations.extend(schism_checks::lease_exclusivity::check(trace, self.first_clock_fault()));
+        violations.extend(schism_checks::majority_durability::check(trace));
+    }
+
+    /// Adds the failures of processes and assertions, so that likely causes come first: the cluster's assertion, the
+    /// test's assertions, an invalid response, the existing `violations`, and then the nodes' panics and exits.
+    /// If a node has panicked by the time of the cluster's assertion, that assertion comes last instead.
+    fn check_processes_and_assertions(&self, violations: &mut Vec<Violation>) {
+        let all_nodes = self.plan.spec.topology.all_nodes();
+        let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) = self
+            .output
+            .panics
+            .iter()
+            .cloned()
+            .partition(|panic| all_nodes.contains(panic.host));
+        let panic = process_failures::check_panics(self.output, &node_panics);
+        let exit = process_failures::check_exits(&self.exit_causes());
+        let test_failures = self.output.assertions.failure.iter().chain(&test_panics);
+
+        *violations = test_failures
+            .map(|failure| assertion_violation(failure, self.history))
+            .chain(self.check_valid_response())
+            .chain(std::mem::take(violations))
+            .chain(panic)
+            .chain(exit)
+            .collect();
+        self.check_cluster_assertion(&node_panics, violations);
+    }
+
+    /// Adds the cluster's failed assertion, if any: last if one of `node_panics` may have caused it, and otherwise first.
+    fn check_cluster_assertion(&self, node_panics: &[NodePanic], violations: &mut Vec<Violation>) {
+        let Some(failure) = self.target.cluster.failed_assertion() else {
+            return;
+        };
+        let violation = assertion_violation(&failure, self.history);
+
+        // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
+        let is_consequence = node_panics.iter().any(|panic| panic.time <= failure.time);
+        if is_consequence {
+            violations.push(violation);
+        } else {
+            violations.insert(0, violation);
+        }
+    }
+
+    /// Returns a violation for the first response that no correct system gives.
+    fn check_valid_response(&self) -> Option<Violation> {
+        let invalid = self.clients.invalid_response.as_ref()?;
+        let is_in_warm_up = invalid.time == ScenarioTime::ZERO;
+        let exchange = if is_in_warm_up {
+            self.clients.warm_up_exchanges.last()
+        } else {
+            None
+        };
+        let finding = InvalidResponse {
+            time: Seconds(invalid.time),
+            message: invalid.message.clone(),
+            exchanges: warm_up_trial::Exchanges::new(exchange),
+        };
+
+        // The certificate cites the same time and operations as that of a failed assertion would.
+        let certificate = Certificate {
+            finding: finding.into(),
+            ..assertion_violation(invalid, self.history).certificate
+        };
+        Some(Violation {
+            check: CheckName::ValidResponse,
+            certificate,
+        })
+    }
+
+    /// Keeps the violations that a run which ended early can prove.
+    fn retain_violations_of_prefix(&self, violations: &mut Vec<Violation>) {
+        violations.retain(|violation| violation.check.is_safety());
+
+        // Without the final reads, a write may only seem to be lost.
+        let has_final_reads = self.output.ended > self.plan.spec.quiet_period_start();
+        if !has_final_reads {
+            violations.retain(|violation| violation.check != CheckName::LostWrite);
+        }
+    }
+
+    /// Counts the coverage points that can be observed for the system.
+    fn count_coverage_points(&self) -> BTreeMap<CoveragePoint, u64> {
+        let spec = &self.plan.spec;
+        let trace = &self.output.trace;
+
+        let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
+        let own_stops = process_failures::count_own_stops(self.output, spec.tick);
+        coverage.insert(CoveragePoint::NodeStopped, own_stops);
+
+        let records_log = trace
+            .events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Append { .. }));
+        if !self.properties.exposes_state && !records_log {
+            coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
+        }
+        coverage
+    }
+
+    fn exit_causes(&self) -> ExitCauses<'_> {
+        ExitCauses {
+            output: self.output,
+            spec: &self.plan.spec,
+            history: self.history,
+            absences: &self.clients.absences,
+            recovery: self.plan.load.recovery,
+        }
+    }
+
+    /// Returns the start time of the first clock fault, or `ScenarioTime::NEVER` if there is none.
+    fn first_clock_fault(&self) -> ScenarioTime {
+        let faults = &self.plan.spec.schedule.faults;
+        let is_clock = |fault: u32| matches!(faults[fault as usize].kind, FaultKind::Clock(_));
+        let mut events = self.output.trace.events.iter();
+        let first = events.find(|event| matches!(event.kind, EventKind::FaultStart { fault, .. } if is_clock(fault)));
+        first.map_or(ScenarioTime::NEVER, |event| event.time)
+    }
+
+    /// Computes the verdict and the metrics.
+    fn build_outcome(
+        &self,
+        results: CheckResults,
+        properties: PropertyTable,
+        reasons: &[InconclusiveReason],
+        faults: &[FaultResult],
+        coverage: BTreeMap<CoveragePoint, u64>,
+    ) -> RunOutcome {
+        let RunPlan { spec, load } = self.plan;
+        let trace = &self.output.trace;
+        let history = self.history;
+        let violations = self.with_display_names(results.violations);
+
+        let counters = self.count_events(coverage[&CoveragePoint::NodeStopped]);
+        let early_end = self.clients.has_ended_early.then_some(self.output.ended);
+        let scripted = self.scripted_history();
+        let overlaps = schism_checks::leader_tenures::overlaps(trace);
+
+        let mut outcome = RunOutcome {
+            scenario: self.spec.settings.name.clone(),
+            system: self.target.name.clone(),
+            system_version: None,
+            seed: spec.seed,
+            sim: self.output.simulator,
+            // `decide` sets the next four fields.
+            verdict: Verdict::Inconclusive,
+            inconclusive: Vec::new(),
+            converged: None,
+            linearizable: None,
+            properties,
+            model: self.model_property(),
+            overloaded: false,
+            ended_early: self.clients.has_ended_early,
+            exits: self.explained_exits().map(describe_exit).collect(),
+            refused_calls: self.output.limits.refused_names(),
+            hardware_randomness: self.output.limits.has_hardware_randomness,
+            unmet_requirements: Vec::new(),
+            liveness: results.recovery.liveness,
+            digest: run_digest(trace, history),
+            schedule_digest: schedule_digest(self.plan.faults()),
+            script_digest: digest::compute(&load.script),
+            acked: count_operations(&scripted, |status| matches!(status, OperationStatus::Ok { .. })),
+            failed: count_operations(&scripted, |status| matches!(status, OperationStatus::Fail)),
+            unknown: count_operations(&scripted, |status| matches!(status, OperationStatus::Info)),
+            lost_acked_writes: count_lost_writes(&violations),
+            conflicting_acks: schism_checks::split_brain::count_conflicting_acks(&violations),
+            violations,
+            leader_changes: schism_checks::leader_tenures::count_leader_changes(trace),
+            leader_overlap_s: schism_checks::leader_tenures::total_duration(&overlaps).decimal_secs(),
+            two_writers_s: results.two_writers.decimal_secs(),
+            acks_by_node: schism_checks::leader_tenures::acks_by_node(&scripted, trace),
+            availability: metrics::availability(&self.spec.settings, self.plan, history, early_end),
+            recovered_ms: results.recovery.recovered_after.map(Duration::whole_millis),
+            outages: write_outages::measure_outages(&spec.schedule, trace, history),
+            simulated_s: self.output.ended.as_secs_f64(),
+            tick_ms: spec.tick.whole_millis(),
+            nodes: spec.topology.node_count,
+            // `HostId::WORLD` is not a real host.
+            hosts: spec.topology.host_count() - 1,
+            counters,
+            fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
+            untested_faults: untested_kinds(faults),
+            untested_features: self.clients.untested_features.clone(),
+            coverage,
+            sometimes: self.output.assertions.coverage.clone(),
+            commands: self.output.commands.clone(),
+        };
+
+        outcome.decide(reasons);
+        schism_checks::sort_most_specific_first(&mut outcome.violations);
+        outcome
+    }
+
+    /// Makes the certificates call clients and keys by the names that the scenario gives them.
+    fn with_display_names(&self, mut violations: Vec<Violation>) -> Vec<Violation> {
+        let names = &self.spec.settings.names;
+        if names.is_empty() {
+            return violations;
+        }
+
+        for Violation { certificate, .. } in &mut violations {
+            let text = names.substitute(&certificate.to_string());
+            certificate.finding = certificate.finding.with_text(text);
+        }
+        violations
+    }
+
+    /// Counts the events of the trace. `own_stops` is the number of times that a node stopped by itself.
+    fn count_events(&self, own_stops: u64) -> RunCounters {
+        let mut counters = metrics::count_events(&self.output.trace, &self.plan.spec.schedule);
+        // A node that stops by itself also records a crash.
+        counters.crashes = counters.crashes.saturating_sub(own_stops);
+        counters
+    }
+
+    /// Returns the exits that were intended or that a fault explains.
+    fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
+        self.output
+            .exits
+            .iter()
+            .filter(|exit| self.exit_causes().is_explained(exit))
+    }
+
+    /// Returns the history of scripted operations only.
+    fn scripted_history(&self) -> History {
+        let mut scripted = self.history.clone();
+        scripted.operations.retain(|operation| !self.plan.is_probe(operation));
+        scripted
+    }
+}
+
+fn count_operations(history: &History, has_status: fn(&OperationStatus) -> bool) -> u64 {
+    history
+        .operations
+        .iter()
+        .filter(|operation| has_status(&operation.status))
+        .count() as u64
+}
+
+fn count_lost_writes(violations: &[Violation]) -> u64 {
+    violations
+        .iter()
+        .filter(|violation| violation.check == CheckName::LostWrite)
+        .count() as u64
+}
+
+fn describe_exit(exit: &NodeExit) -> String {
+    format!(
+        "{} at {}: {}",
+        exit.host,
+        schism_checks::format_seconds(exit.time),
+        exit.reason
+    )
+}
+
+fn linearizability_violation(witness: &linearizability::Witness, history: &History) -> Violation {
+    Violation {
+        check: CheckName::Linearizability,
+        certificate: Certificate {
+            finding: NonLinearizable::new(witness, history).into(),
+            operations: witness.operations.clone(),
+            at: Some(witness.at),
+            ..Certificate::default()
+        },
+    }
+}
+
+/// Converts a failed assertion into a violation that refers to the last two operations before it.
+fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
+    // A scripted test can invoke an operation 1 ns after the current time.
+    let earlier = history
+        .operations
+        .iter()
+        .rev()
+        .filter(|operation| operation.start <= panic.time + Duration::from_nanos(1));
+    let operations = earlier.take(2).map(|operation| operation.id).collect();
+
+    let finding = FailedAssertion {
+        time: Seconds(panic.time),
+        message: panic.message.clone(),
+    };
+    let certificate = Certificate {
+        finding: finding.into(),
+        operations,
+        at: Some(panic.time),
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::Assertion,
+        certificate,
+    }
+}
+
+/// Computes the digest of what happened in a run. It leaves out the results of the checks, so that a change to a check or
+/// to its wording does not make a recording diverge.
+fn run_digest(trace: &Trace, history: &History) -> digest::Digest {
+    let mut hasher = digest::DigestHasher::default();
+    hasher.add(&trace.names);
+    for event in &trace.events {
+        hasher.add(event);
+    }
+    for operation in &history.operations {
+        hasher.add(operation);
+    }
+    hasher.finish()
+}
+
+/// Computes the digest of `faults`, without their origins.
+fn schedule_digest(faults: &[Fault]) -> digest::Digest {
+    let faults: Vec<Fault> = faults
+        .iter()
+        .map(|fault| fault.clone().with_origin(Origin::Listed))
+        .collect();
+
+    // Hash the JSON form, because postcard cannot encode flattened fields.
+    digest::compute(&serde_json::to_string(&faults).expect("faults should serialize to JSON"))
+}

@@ -1,0 +1,398 @@
+//! Runs the checks of availability during the faults, and of recovery after them.
+
+use super::connected_majorities::{self, SearchLimitReached};
+use super::data_loss::DataLoss;
+use super::findings::{ExplainedOutage, UnservingNode};
+use super::inconclusive::CheckInput;
+use super::outcome::LivenessResult;
+use super::process_failures::{self, node_violation};
+use super::promised_properties::RecoveryEvidence;
+use crate::plan::RunPlan;
+use crate::systems::PromisedAvailability;
+use schism_checks::follower_catch_up::{self, CatchUpParams};
+use schism_checks::history::History;
+use schism_checks::liveness_after_faults::{self, LivenessParams, LivenessReport, RecoveryScope};
+use schism_checks::majority_availability::{self, ConnectedMajority, ConnectedMajorityParams};
+use schism_checks::raft::reconfiguration::{self, ReconfigurationParams};
+use schism_checks::{Certificate, CheckName, Violation};
+use schism_sim::fault::kinds::FaultKind;
+use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::{EventKind, HostId};
+use std::borrow::Cow;
+use std::time::Duration;
+
+/// The time in which a cluster must have a stable leader after a membership change, as a multiple of the maximum
+/// election timeout. It allows for the lease of a removed leader, and for a split vote.
+const RECONFIGURATION_ELECTION_TIMEOUTS: u32 = 4;
+
+/// The results of these checks, apart from their violations.
+pub(super) struct RecoveryResults {
+    /// `false` if the search for a connected majority reached its limit.
+    pub is_majority_checked: bool,
+    pub evidence: RecoveryEvidence,
+    pub liveness: LivenessResult,
+    pub recovered_after: Option<Duration>,
+}
+
+impl RecoveryResults {
+    /// Returns the results of a run that ended early, which shows nothing about recovery.
+    pub(super) fn for_early_end() -> RecoveryResults {
+        let evidence = RecoveryEvidence {
+            served_clients: Err("the run ended early"),
+            settled_changes: 0,
+            majorities: 0,
+            has_idle_period: false,
+            conforms_to_model: false,
+        };
+        RecoveryResults {
+            is_majority_checked: true,
+            evidence,
+            liveness: LivenessResult::NotRequired,
+            recovered_after: None,
+        }
+    }
+}
+
+/// The results of the check of liveness, apart from its violations.
+struct LivenessFindings {
+    result: LivenessResult,
+    /// See [`RecoveryEvidence::served_clients`].
+    served_clients: Result<usize, &'static str>,
+    recovered_after: Option<Duration>,
+}
+
+impl CheckInput<'_> {
+    /// Checks the availability during the faults and the recovery after them, and adds to `violations`. `linearizable` is
+    /// the result of checking the history.
+    pub(super) fn check_recovery(
+        &self,
+        linearizable: Option<bool>,
+        violations: &mut Vec<Violation>,
+    ) -> RecoveryResults {
+        let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
+        let has_idle_period = self.check_catch_up(&loss, violations);
+
+        let search_during_faults = self.check_connected_majority(violations);
+        let search_at_end = self.final_majority_clients();
+        let is_majority_checked = search_during_faults.is_ok() && search_at_end.is_ok();
+
+        // A search that has reached its limit counts as having found no majority.
+        let majority_count = search_during_faults.unwrap_or(0);
+        let majority_clients = search_at_end.unwrap_or(None);
+
+        let liveness = self.check_liveness(majority_clients, &loss, violations);
+        let settled_changes = self.check_reconfiguration(violations);
+
+        let evidence = RecoveryEvidence {
+            served_clients: liveness.served_clients,
+            settled_changes,
+            majorities: majority_count,
+            has_idle_period,
+            conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
+        };
+        RecoveryResults {
+            is_majority_checked,
+            evidence,
+            liveness: liveness.result,
+            recovered_after: liveness.recovered_after,
+        }
+    }
+
+    /// Checks that the members catch up. Returns whether the run had an idle period in which they had to.
+    fn check_catch_up(&self, loss: &DataLoss, violations: &mut Vec<Violation>) -> bool {
+        let RunPlan { spec, load } = self.plan;
+        let params = CatchUpParams {
+            last_fault_end: spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO),
+            limit: load.recovery,
+            // External programs do not report which entries they have applied.
+            required: spec.schedule.all_faults_end() && loss.has_intact_quorum && !self.uses_node_protocol(),
+            excused: loss.stopped,
+        };
+
+        let trace = &self.output.trace;
+        violations.extend(follower_catch_up::check(self.history, trace, &params));
+        params.required && follower_catch_up::first_idle_period(self.history, trace, &params).is_some()
+    }
+
+    /// Checks the availability during membership changes if the scenario requires it, and returns the number of changes
+    /// that were examined.
+    fn check_reconfiguration(&self, violations: &mut Vec<Violation>) -> usize {
+        if !self.spec.settings.requires_available_reconfiguration {
+            return 0;
+        }
+
+        let timing = &self.spec.settings.timing;
+        let params = ReconfigurationParams {
+            settle: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max(),
+            healthy_until: self.end_of_undisturbed_period(),
+        };
+
+        let report = reconfiguration::check(&self.output.trace, &params);
+        if let Some(violation) = report.violation {
+            violations.push(violation);
+        }
+        report.settled_changes
+    }
+
+    /// Returns the time until which no fault other than a membership change can have deposed a leader.
+    fn end_of_undisturbed_period(&self) -> ScenarioTime {
+        // Lost or late messages can do so at any time.
+        if !self.output.message_faults.is_empty() {
+            return ScenarioTime::ZERO;
+        }
+
+        let other_faults = self
+            .plan
+            .faults()
+            .iter()
+            .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
+        let first_other_fault = other_faults.map(|fault| fault.start()).min();
+        first_other_fault.unwrap_or(self.spec.settings.timing.end())
+    }
+
+    /// Returns the largest delay that does not make a link or a node unhealthy.
+    fn negligible_delay(&self) -> Duration {
+        let timing = &self.spec.settings.timing;
+        timing.election_min().min(timing.attempt_timeout()) / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
+    }
+
+    /// Returns the host of each client.
+    pub(super) fn client_hosts(&self) -> Vec<HostId> {
+        let sites = self.spec.settings.client_sites().into_iter();
+        sites
+            .filter_map(|site| self.plan.spec.topology.sites[site].client_host)
+            .collect()
+    }
+
+    /// Returns the time within which a connected majority must make progress.
+    pub(super) fn majority_limit(&self) -> Duration {
+        let election_timeout = self.properties.election_timeout;
+        let rounded_timeout = election_timeout.map(|timeout| Duration::from_millis(timeout.whole_millis()));
+        self.spec.settings.majority_limit(rounded_timeout)
+    }
+
+    /// Checks that a connected majority makes progress, and returns the number of such majorities.
+    fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
+        if self.properties.availability != PromisedAvailability::WithMajority {
+            return Ok(0);
+        }
+
+        let limit = self.majority_limit();
+        let slack = self.negligible_delay();
+        let trace = &self.output.trace;
+
+        // A majority must make progress within `limit`, so it counts only if it lasts longer once its nodes are ready.
+        let mut majorities = connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit, slack)?;
+        for majority in &mut majorities {
+            majority.from = self.ready_time(majority);
+        }
+        majorities.retain(|majority| majority.until > majority.from + limit);
+
+        let params = ConnectedMajorityParams {
+            majorities: &majorities,
+            client_hosts: &self.client_hosts(),
+            limit,
+        };
+        if let Some(mut violation) = majority_availability::check(self.history, trace, &params) {
+            self.explain_outage(&mut violation.certificate);
+            violations.push(violation);
+        }
+        Ok(majorities.len())
+    }
+
+    /// Returns the time from which all nodes of `majority` can be expected to serve. A node that has just restarted may
+    /// need as long as at its first start.
+    fn ready_time(&self, majority: &ConnectedMajority) -> ScenarioTime {
+        let mut ready_time = majority.from;
+        for event in &self.output.trace.events {
+            let is_restart = event.kind == EventKind::Start && event.time > ScenarioTime::ZERO;
+            if is_restart && majority.nodes.contains(event.host) && event.time <= majority.from {
+                ready_time = ready_time.max(event.time + self.clients.warm_up);
+            }
+        }
+        ready_time
+    }
+
+    /// Adds to the certificate of an outage that the leader had a disk fault throughout, if it did, and the roles of
+    /// the nodes, if they differ.
+    fn explain_outage(&self, certificate: &mut Certificate) {
+        let Some(from) = certificate.since else { return };
+        let Some(until) = certificate.at else { return };
+
+        let faulty_leader =
+            connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from, until);
+        for cause in [faulty_leader, self.describe_roles()].into_iter().flatten() {
+            let outage = certificate.finding.clone();
+            certificate.finding = ExplainedOutage { outage, cause }.into();
+        }
+    }
+
+    /// Says which nodes were counted as members, unless all nodes are alike.
+    fn describe_roles(&self) -> Option<String> {
+        let topology = &self.plan.spec.topology;
+        if !topology.stateless_nodes.is_empty() {
+            return Some(format!("the members are {}", topology.member_nodes()));
+        }
+        if topology.internal_nodes.is_empty() {
+            return None;
+        }
+        Some("every node counts as a member, so list any gateway in `stateless_nodes` in the system file".to_owned())
+    }
+
+    /// Returns the clients that must be served under a fault that never ends, or `None` if there is no such fault, the
+    /// system does not promise this, or no connected majority remains.
+    fn final_majority_clients(&self) -> Result<Option<Vec<u32>>, SearchLimitReached> {
+        let spec = &self.plan.spec;
+        if spec.schedule.all_faults_end() || self.properties.availability == PromisedAvailability::AfterFaults {
+            return Ok(None);
+        }
+
+        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay())?;
+        let Some(hosts) = hosts else { return Ok(None) };
+
+        let clients = (0..).zip(self.client_hosts()).filter(|(_, host)| hosts.contains(*host));
+        Ok(Some(clients.map(|(client, _)| client).collect()))
+    }
+
+    /// Returns whether the scenario expects the system to recover, if it says.
+    fn expected_liveness(&self) -> Option<bool> {
+        self.spec.settings.expect.get(&self.target.name)?.live
+    }
+
+    /// Checks that the clients are served after the faults, and that each node takes part again. Under a fault that never
+    /// ends, only the `majority_clients` count.
+    fn check_liveness(
+        &self,
+        majority_clients: Option<Vec<u32>>,
+        loss: &DataLoss,
+        violations: &mut Vec<Violation>,
+    ) -> LivenessFindings {
+        // `None` selects all clients. The scenario's own expectation always concerns all of them.
+        let selected_clients = if self.expected_liveness().is_some() {
+            None
+        } else {
+            majority_clients.as_deref()
+        };
+        let params = self.liveness_params(selected_clients, loss);
+        let history = self.history_of(selected_clients);
+        let report = liveness_after_faults::check(&history, &self.output.trace, &params);
+
+        let node_failure = self.find_node_failure(&report, &params, loss);
+        let is_live = report.live && node_failure.is_none();
+        if params.required
+            && let Some(violation) = node_failure
+        {
+            violations.push(violation);
+        }
+        if let Some(violation) = report.violation {
+            violations.push(violation);
+        }
+
+        let result = if is_live {
+            LivenessResult::Ok
+        } else if params.required {
+            LivenessResult::Failed
+        } else {
+            LivenessResult::NotRequired
+        };
+        LivenessFindings {
+            served_clients: self.count_served_clients(result, &params, loss, violations),
+            result,
+            recovered_after: report.recovered,
+        }
+    }
+
+    /// Returns the number of clients that were served after the faults, or the reason why there is no such evidence.
+    fn count_served_clients(
+        &self,
+        result: LivenessResult,
+        params: &LivenessParams,
+        loss: &DataLoss,
+        violations: &[Violation],
+    ) -> Result<usize, &'static str> {
+        let violates_liveness = violations
+            .iter()
+            .any(|violation| violation.check == CheckName::Liveness);
+        match result {
+            LivenessResult::NotRequired => Err(self.explain_unrequired_liveness(loss)),
+            LivenessResult::Failed if violates_liveness => Err("the cluster did not recover"),
+            // Any other failure is one of convergence, in which the clients were served.
+            LivenessResult::Ok | LivenessResult::Failed => Ok(params.clients as usize),
+        }
+    }
+
+    fn liveness_params(&self, majority_clients: Option<&[u32]>, loss: &DataLoss) -> LivenessParams {
+        let RunPlan { spec, load } = self.plan;
+        let heals_completely = spec.schedule.all_faults_end() && loss.has_intact_quorum;
+        let can_recover = heals_completely || majority_clients.is_some();
+        let scope = match majority_clients {
+            Some(_) => RecoveryScope::MajorityClients,
+            None if spec.schedule.all_faults_end() => RecoveryScope::Cluster,
+            None => RecoveryScope::AllClients,
+        };
+
+        LivenessParams {
+            last_fault_end: spec.quiet_period_start(),
+            limit: load.recovery,
+            clients: majority_clients.map_or(load.client_count(), |clients| clients.len() as u32),
+            required: self.expected_liveness().unwrap_or(can_recover),
+            scope,
+            excused: loss.stopped,
+        }
+    }
+
+    /// Returns the operations of `clients`, or those of all clients.
+    fn history_of(&self, clients: Option<&[u32]>) -> Cow<'_, History> {
+        let Some(clients) = clients else {
+            return Cow::Borrowed(self.history);
+        };
+
+        let mut history = self.history.clone();
+        history
+            .operations
+            .retain(|operation| clients.contains(&operation.client));
+        Cow::Owned(history)
+    }
+
+    /// Returns a violation for a node that cannot start or does not serve, unless it is damaged or not a member.
+    fn find_node_failure(
+        &self,
+        report: &LivenessReport,
+        params: &LivenessParams,
+        loss: &DataLoss,
+    ) -> Option<Violation> {
+        let excused = loss.damaged.union(self.clients.absent_nodes);
+        if params.required
+            && let Some(violation) = process_failures::check_starts(self.output, report.live, excused)
+        {
+            return Some(violation);
+        }
+
+        // If no client is served, that says more than a list of all nodes.
+        if !report.live {
+            return None;
+        }
+
+        let mut unserving = self.clients.unserving_nodes.iter();
+        let (node, problem) = unserving.find(|(node, _)| !excused.contains(*node))?;
+        let finding = UnservingNode {
+            node: *node,
+            recovery: self.plan.load.recovery,
+            problem: problem.clone(),
+        };
+        let deadline = params.last_fault_end + params.limit;
+        Some(node_violation(CheckName::Liveness, *node, deadline, finding))
+    }
+
+    fn explain_unrequired_liveness(&self, loss: &DataLoss) -> &'static str {
+        if self.expected_liveness().is_some() {
+            "the scenario does not require recovery"
+        } else if !loss.has_intact_quorum {
+            "too many voters have lost their data"
+        } else if self.properties.availability == PromisedAvailability::AfterFaults {
+            "a fault never ends, and the system does not promise failover"
+        } else {
+            "a fault that never ends leaves no connected majority"
+        }
+    }
+}
