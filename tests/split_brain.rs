@@ -6,7 +6,7 @@
 //! is *inconclusive* if it did not test what it should, for example because no leader was deposed, and is then replaced
 //! by another.
 //!
-//! The strategy `cases()`, in `crates/property/src/case.rs`, chooses two to seven nodes, their settings, the rates of loss,
+//! The strategy `cases()`, in `crates/tools/property-tests/src/case.rs`, chooses two to seven nodes, their settings, the rates of loss,
 //! reordering and duplication, the delays of storage calls, and faults such as partitions, crashes and membership changes.
 //!
 //! ```text
@@ -24,7 +24,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::{RngSeed, TestRunner};
 use schism_checks::CheckName;
 use schism_kv::{DUAL_PRIMARY, RAFT};
-use schism_property::{Failure, ScenarioBuilder, Schedule, cases, check_property, config, is_safe_and_recovers};
+use schism_property_tests::{Failure, ScenarioBuilder, Schedule, cases, check_property, config, is_safe_and_recovers};
 use schism_run::metrics::situations;
 use schism_run::{RunOptions, RunOutcome, execute, run};
 use schism_scenario::Recording;

@@ -5,7 +5,7 @@
 
 use schism_checks::CheckName;
 use schism_kv::{DUAL_PRIMARY, RAFT};
-use schism_property::{
+use schism_property_tests::{
     FIRST_LEADER, Failure, ScenarioBuilder, Schedule, check_schedules, every_schedule, is_safe_and_recovers,
     power_loss_schedules,
 };

@@ -3,8 +3,8 @@
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_report::json_lines::to_json_line;
 use schism_sim::environment::{Diagnosis, Feature};
-use schism_viewer::json_lines::to_json_line;
 use strum::VariantNames;
 
 /// Arguments of `schism doctor`.

@@ -10,9 +10,9 @@ use schism_commands::report::perfetto_export::to_perfetto;
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, SeedArg, SimArg, SystemArg, Terminal, load_input, parse_system,
 };
+use schism_report::atomic_file::write_atomic;
 use schism_run::{CompletedRun, RunOptions, System, execute, generate};
 use schism_scenario::RunInput;
-use schism_viewer::atomic_file::write_atomic;
 use std::path::PathBuf;
 
 /// Arguments of `schism export`.

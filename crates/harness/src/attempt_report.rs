@@ -2,13 +2,13 @@
 
 use schism_checks::format_seconds;
 use schism_checks::history::{History, Operation};
+use schism_report::TerminalStyle;
+use schism_report::text_table::{Column, format_rows};
 use schism_run::clients::attempt_log::AttemptRecord;
 use schism_run::systems::OperationText;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::{CompletedRun, RunTarget};
 use schism_trace::time::ScenarioTime;
-use schism_viewer::TerminalStyle;
-use schism_viewer::text_table::{Column, format_rows};
 use std::collections::BTreeMap;
 
 /// An operation and its attempts.

@@ -6,8 +6,8 @@
 use crate::isolated_runner::TestRun;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::TestSettings;
+use schism_report::terminal_style::{pluralize, wrap_text};
 use schism_scenario::CoveragePoint;
-use schism_viewer::terminal_style::{pluralize, wrap_text};
 use std::collections::BTreeMap;
 use std::io::Write;
 

@@ -4,14 +4,14 @@ use crate::isolated_runner::{IsolatedRunner, RunDetails, TestRun, Visibility};
 use crate::progress_line::ProgressLine;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, SaveError, TestFailure};
 use crate::test_settings::{REGRESSIONS_DIR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use schism_report::atomic_file::write_atomic;
+use schism_report::recording_file::file_name_with_hash;
 use schism_run::RunError;
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_scenario::shrink::{Failure, RunSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_scenario::{Recording, RunInput, RunSpec};
 use schism_search::runner::{Capture, RunSummary, Runner};
 use schism_search::shrink::{Shrinker, to_trial};
-use schism_viewer::atomic_file::write_atomic;
-use schism_viewer::recording_file::file_name_with_hash;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

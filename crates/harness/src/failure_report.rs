@@ -7,9 +7,9 @@
 use crate::repro_command::repro_command;
 use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use crate::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use schism_report::terminal_style::wrap_text;
 use schism_scenario::shrink::{ShrinkResult, join_check_names};
 use schism_trace::rng::seed_range::SEED_ENV_VAR;
-use schism_viewer::terminal_style::wrap_text;
 use std::path::Path;
 
 const MAX_LINES: usize = 22;

@@ -1,7 +1,7 @@
 //! Builds the shell command that reproduces a test run.
 
 use crate::test_settings::TestSettings;
-use schism_viewer::shell_quote;
+use schism_report::shell_quote;
 use std::path::Path;
 
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.

@@ -6,6 +6,7 @@ use crate::convergence_checker::{ConvergenceChecker, FinalReads};
 use crate::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use crate::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
 use schism_checks::linearizability::sequential_model::Model;
+use schism_report::compare::find_tolerance;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::systems::{
     AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ReconfigureFuture, ReconfigureRequest,
@@ -20,7 +21,6 @@ use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::kv::{self, Key};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
-use schism_viewer::compare::find_tolerance;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -5,16 +5,16 @@ use crate::{cluster, commands};
 use proptest::test_runner::Config;
 use schism_disk::crash_model::CrashModel;
 use schism_harness::{SearchRunner, TestLocation, TestSettings};
-use schism_property::{
+use schism_property_tests::{
     Coverage, Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
     is_safe_and_recovers, power_loss_schedules,
 };
+use schism_report::terminal_style::wrap_text;
 use schism_run::generator::declared_system;
 use schism_run::metrics::situations::Situation;
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
 use schism_search::runner::Runner;
 use schism_sim::fault::kinds::FaultKindId;
-use schism_viewer::terminal_style::wrap_text;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -68,15 +68,15 @@ pub fn run_test<A: Application>(location: TestLocation, cases: u32, factory: fn(
 }
 
 fn search(location: &TestLocation, cases: u32, system: &dyn TestedSystem) -> Result<(), Failure> {
-    let defaults = schism_property::config(cases);
+    let defaults = schism_property_tests::config(cases);
     let config = Config {
         source_file: Some(location.file),
         // The faults at a certain disk operation miss a store that makes few or none.
         max_global_rejects: 2 * defaults.max_global_rejects,
         ..defaults
     };
-    let coverage =
-        check_property(config, schism_property::cases(), system, is_safe_and_recovers)?.without(&STORE_SITUATIONS);
+    let coverage = check_property(config, schism_property_tests::cases(), system, is_safe_and_recovers)?
+        .without(&STORE_SITUATIONS);
     println!("{coverage}");
 
     let excluded = system.declaration().assumptions.excluded_faults;

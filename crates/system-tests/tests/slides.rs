@@ -1,7 +1,7 @@
 //! Slides are accepted if their runs agree with them, and rejected otherwise.
 
 use schism_kv::SYSTEMS;
-use schism_viewer::slides::{Deck, DeckError, Presentation};
+use schism_report::slides::{Deck, DeckError, Presentation};
 
 const ONE_SLIDE: &str = r#"version = 1
 title = "One slide"

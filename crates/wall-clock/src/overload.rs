@@ -5,9 +5,9 @@
 
 use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN};
 use schism_checks::{CheckName, Violation, format_seconds};
+use schism_report::compare::unmet_expectations;
 use schism_run::{CompletedRun, InconclusiveReason, UnmetRequirement};
 use schism_trace::time::ScenarioTime;
-use schism_viewer::compare::unmet_expectations;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use crate::lessons::{self, LessonFile, case_study};
 use schism_commands::{CliError, CommandStatus, Terminal};
-use schism_viewer::command_name;
-use schism_viewer::json_lines::to_json_line;
-use schism_viewer::terminal_style::wrap_with_prefix;
+use schism_report::command_name;
+use schism_report::json_lines::to_json_line;
+use schism_report::terminal_style::wrap_with_prefix;
 use serde_json::json;
 
 /// Prints the lessons, followed by the case studies.

@@ -5,8 +5,8 @@
 use super::lesson_file::LessonFile;
 use super::lesson_text::SkipReason;
 use super::slide_text::{LessonSlide, SlideQuestion};
+use schism_report::slides::{DeckError, Presentation, Question, ShownRun, SlideError, SlideErrorKind};
 use schism_scenario::{ScenarioError, TomlDocument};
-use schism_viewer::slides::{DeckError, Presentation, Question, ShownRun, SlideError, SlideErrorKind};
 use serde::Serialize;
 use toml::Spanned;
 

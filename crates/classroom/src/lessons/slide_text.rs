@@ -1,7 +1,7 @@
 //! The slides of a lesson as its file has them. Their braces hold the lesson's [placeholders](super::text_template).
 
 use super::text_template::{TemplateError, TextValues};
-use schism_viewer::slides::{Conditions, Question, Slide};
+use schism_report::slides::{Conditions, Question, Slide};
 use serde::Deserialize;
 
 /// A slide of a lesson.

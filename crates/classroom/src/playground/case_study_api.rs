@@ -8,7 +8,7 @@ use super::lesson_api::{DEFAULT_SEED, build_response};
 use crate::lessons::case_study::find_case;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use schism_playground::engine::JsonSeed;
-use schism_viewer::request_span_encoding::RequestSpanTable;
+use schism_report::request_span_encoding::RequestSpanTable;
 use serde_json::json;
 
 /// Returns the state of a case study after `steps`, as JSON.

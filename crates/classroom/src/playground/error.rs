@@ -4,10 +4,10 @@ use crate::lessons::case_study::case_names;
 use crate::lessons::lesson_registry::lesson_names;
 use crate::lessons::validation_error::ValidationError;
 use crate::report::student_submission::InvalidStudentId;
+use schism_report::slides::DeckError;
 use schism_run::RunError;
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_trace::rng::seed_range::SeedError;
-use schism_viewer::slides::DeckError;
 
 /// An error that the page shows to the user.
 #[derive(Debug, thiserror::Error)]

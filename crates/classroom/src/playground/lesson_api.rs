@@ -9,8 +9,8 @@ use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_les
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
 use crate::report::student_submission::{Submission, parse_student_id};
 use schism_playground::engine::{JsonSeed, build_target};
-use schism_viewer::command_name;
-use schism_viewer::json_lines::to_json_line;
+use schism_report::command_name;
+use schism_report::json_lines::to_json_line;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

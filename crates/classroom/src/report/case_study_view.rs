@@ -6,12 +6,12 @@ use crate::lessons::choice_simulation::CriterionResult;
 use crate::lessons::evidence_tables::decimal_millis;
 use crate::lessons::question::{choice_letter, parse_choice};
 use crate::lessons::validation_error::ValidationError;
+use schism_report::json_lines::to_json_line;
+use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_text, wrap_with_prefix};
 use schism_run::RunError;
 use schism_run::metrics::request_spans::{RequestSpan, RequestTimeline};
 use schism_trace::digest::Digest;
 use schism_trace::time::DurationExt;
-use schism_viewer::json_lines::to_json_line;
-use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_text, wrap_with_prefix};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl CaseStudySteps {
 
     /// Returns the command line that repeats these steps.
     pub(crate) fn to_command(&self, case: &str, seed: u64) -> String {
-        let mut command = format!("{} lesson {case} --seed {seed}", schism_viewer::command_name());
+        let mut command = format!("{} lesson {case} --seed {seed}", schism_report::command_name());
         if !self.requested_evidence.is_empty() {
             let numbers: Vec<String> = self.requested_evidence.iter().map(usize::to_string).collect();
             command += &format!(" --ask {}", numbers.join(","));

@@ -3,7 +3,7 @@
 
 use crate::lessons::LessonFile;
 use crate::lessons::question::{GradedAnswer, Question};
-use schism_viewer::html_page::{csp_hash_source, escape_html};
+use schism_report::html_page::{csp_hash_source, escape_html};
 
 const STYLE: &str = concat!(include_str!("lesson_report.css"), include_str!("class.css"));
 

@@ -1,15 +1,15 @@
 //! Renders a lesson's results as a standalone HTML page: predictions and measurements, the load over time, and the
 //! timeline of every request.
 //!
-//! Like the HTML viewer ([`schism_viewer::html`]), the page makes no network requests, and its content depends only on
+//! Like the HTML viewer ([`schism_report::html`]), the page makes no network requests, and its content depends only on
 //! the runs. The content security policy lists the hashes of the page's script and style sheet, and allows no others.
 
 use super::lesson_view::LessonRunsView;
 use super::terminal_text::{format_details, split_paragraphs};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_playground::charts;
-use schism_viewer::html::viewer_data::compress_to_base64;
-use schism_viewer::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
+use schism_report::html::viewer_data::compress_to_base64;
+use schism_report::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
 
 const HTML: &str = include_str!("lesson_report.html");
 const CSS: [&str; 3] = [include_str!("lesson_report.css"), WATERFALL_CSS, charts::CSS];

@@ -9,9 +9,9 @@ use crate::lessons::network_diagram::NetworkDiagram;
 use crate::lessons::predictions::CheckedClaim;
 use crate::lessons::question::{GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
+use schism_report::request_span_encoding::RequestSpanTable;
+use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_trace::digest::Digest;
-use schism_viewer::request_span_encoding::RequestSpanTable;
-use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use serde::Serialize;
 
 /// The introduction, evidence and questions of a lesson, without claims or solutions.

@@ -2,8 +2,8 @@
 //! `schism lesson grade` reads them.
 
 use crate::lessons::LessonFile;
+use schism_report::json_lines;
 use schism_trace::digest::{self, Digest};
-use schism_viewer::json_lines;
 use serde::{Deserialize, Serialize};
 
 /// A student's answers to one lesson.

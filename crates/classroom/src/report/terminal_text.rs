@@ -5,8 +5,8 @@ use crate::lessons::network_diagram::{DiagramSite, NetworkDiagram};
 use crate::lessons::predictions::{CheckedClaim, format_quantity};
 use crate::lessons::question::GradedAnswer;
 use crate::lessons::{LessonFile, VariantComparison};
-use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
-use schism_viewer::text_table::{Column, format_rows};
+use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
+use schism_report::text_table::{Column, format_rows};
 
 /// The width of the claim names, in columns.
 const LABEL_WIDTH: usize = 34;

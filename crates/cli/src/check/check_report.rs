@@ -3,8 +3,8 @@
 use schism_checks::linearizability::Witness;
 use schism_checks::linearizability::explain::TimelineDetail;
 use schism_commands::report::Report;
-use schism_viewer::terminal_style::{pluralize, wrap_with_prefix};
-use schism_viewer::text::TextBuilder;
+use schism_report::terminal_style::{pluralize, wrap_with_prefix};
+use schism_report::text::TextBuilder;
 use serde::{Serialize, Serializer};
 
 /// The report for one history. The serialized fields are public API (see docs/reference/command-line.md). The optional

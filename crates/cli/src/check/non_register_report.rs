@@ -6,9 +6,9 @@ use schism_check::models::{ConsistencyModel, NamedModel};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::explain::{TimelineDetail, format_time};
 use schism_checks::{ModelVerdict, SearchBudget, ViolationEvidence};
+use schism_report::TerminalStyle;
+use schism_report::text_table::{Column, format_rows};
 use schism_trace::time::ScenarioTime;
-use schism_viewer::TerminalStyle;
-use schism_viewer::text_table::{Column, format_rows};
 use std::time::Instant;
 
 /// The maximum number of characters of a value to print.

@@ -9,8 +9,8 @@ use schism_checks::linearizability::verify::{self, VerifyError};
 use schism_checks::linearizability::{
     self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
 };
-use schism_viewer::shell_quote;
-use schism_viewer::terminal_style::{LINE_WIDTH, pluralize};
+use schism_report::shell_quote;
+use schism_report::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;
 
 /// The maximum number of search steps per key when testing whether an initial value would make the history

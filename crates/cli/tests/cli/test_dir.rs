@@ -50,10 +50,10 @@ impl TestDir {
     /// Creates a directory in which the binary prints the same hints as in a checkout.
     pub(crate) fn checkout() -> TestDir {
         let dir = TestDir::new();
-        std::fs::create_dir_all(dir.path("crates/commands")).unwrap();
+        std::fs::create_dir_all(dir.path("crates/tools/commands")).unwrap();
         dir.write(
-            "crates/commands/Cargo.toml",
-            include_str!("../../../commands/Cargo.toml"),
+            "crates/tools/commands/Cargo.toml",
+            include_str!("../../../tools/commands/Cargo.toml"),
         );
         dir
     }

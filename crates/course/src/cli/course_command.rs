@@ -8,8 +8,8 @@ use crate::course::{Course, CourseStep, Trial};
 use clap::{Args, Subcommand};
 use schism_commands::help::example;
 use schism_commands::{CliError, CommandStatus, Terminal};
-use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text, wrap_with_prefix};
-use schism_viewer::{TerminalStyle, json_lines};
+use schism_report::terminal_style::{Highlight, LINE_WIDTH, wrap_text, wrap_with_prefix};
+use schism_report::{TerminalStyle, json_lines};
 
 /// Arguments of `course`.
 #[derive(Args)]

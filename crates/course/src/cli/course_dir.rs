@@ -3,9 +3,9 @@
 use crate::course::{Course, CourseStep, LoadedStep, LoadedTrial, Trial, built_in};
 use clap::Args;
 use schism_commands::{CliError, load_input};
+use schism_report::{command_name, shell_quote};
 use schism_scenario::Scenario;
 use schism_scenario::name_suggestions::allowed_names_help;
-use schism_viewer::{command_name, shell_quote};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

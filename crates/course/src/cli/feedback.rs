@@ -7,8 +7,8 @@ use crate::course::evidence::EvidenceSection;
 use crate::course::trial_runner::FailedRun;
 use crate::course::{Course, CourseStep, Trial};
 use schism_checks::history::text_escaping::escape_control_chars;
-use schism_viewer::TerminalStyle;
-use schism_viewer::terminal_style::wrap_with_prefix;
+use schism_report::TerminalStyle;
+use schism_report::terminal_style::wrap_with_prefix;
 use serde::{Serialize, Serializer};
 
 /// The explanation of a failure. Fields that do not apply, or that the student must not see, are `None`.

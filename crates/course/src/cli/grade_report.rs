@@ -13,9 +13,9 @@ use schism_checks::history::text_escaping::{escape_control_chars, escape_spreads
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::{CliError, CommandStatus, Terminal};
-use schism_viewer::atomic_file::write_atomic;
-use schism_viewer::json_lines;
-use schism_viewer::terminal_style::{Highlight, pluralize, wrap_with_prefix};
+use schism_report::atomic_file::write_atomic;
+use schism_report::json_lines;
+use schism_report::terminal_style::{Highlight, pluralize, wrap_with_prefix};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;

@@ -6,7 +6,7 @@ use crate::course::starter::{Starter, StarterLanguage};
 use crate::course::{Course, TomlError};
 use clap::Args;
 use schism_commands::{CliError, CommandStatus, Terminal};
-use schism_viewer::atomic_file::write_atomic;
+use schism_report::atomic_file::write_atomic;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 

@@ -5,7 +5,7 @@ use crate::course::SeedSet;
 use crate::course::trial_runner::FailedRun;
 use schism_commands::recording_files::RECORDINGS_DIR;
 use schism_commands::warn::warn;
-use schism_viewer::atomic_file::write_atomic;
+use schism_report::atomic_file::write_atomic;
 use std::io;
 use std::path::Path;
 

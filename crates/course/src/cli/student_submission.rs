@@ -65,7 +65,7 @@ impl Submission {
             .iter()
             .flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
         let words = commands
-            .filter_map(|command| schism_viewer::split_command(command))
+            .filter_map(|command| schism_report::split_command(command))
             .flatten();
         words.chain([MANIFEST_FILE.to_owned()]).map(|name| self.dir.join(name))
     }

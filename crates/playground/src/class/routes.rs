@@ -5,7 +5,7 @@ use super::{Invitation, phone_api};
 use crate::http_server::{Backend, student_router};
 use crate::{game, voting};
 use axum::Router;
-use schism_viewer::slides::Deck;
+use schism_report::slides::Deck;
 use std::net::SocketAddr;
 use std::sync::Arc;
 

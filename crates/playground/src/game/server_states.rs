@@ -1,9 +1,9 @@
 //! The role and the sales of each server, read from the events of a run in progress.
 
 use super::purchase_ledger::SeatRequest;
+use schism_report::slides::NodeState;
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
-use schism_viewer::slides::NodeState;
 use std::collections::BTreeMap;
 
 /// The purchase that takes a seat according to one server. Later requests for that seat have no effect.

@@ -14,10 +14,10 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use schism_viewer::command_name;
-use schism_viewer::compare::compare_runs;
-use schism_viewer::html::render_html_report;
-use schism_viewer::html_page::{csp_inline_script_sources, escape_html};
+use schism_report::command_name;
+use schism_report::compare::compare_runs;
+use schism_report::html::render_html_report;
+use schism_report::html_page::{csp_inline_script_sources, escape_html};
 use serde::Deserialize;
 use std::sync::Arc;
 

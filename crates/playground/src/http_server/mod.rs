@@ -29,7 +29,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use schism_viewer::html_page;
+use schism_report::html_page;
 use static_files::{INDEX, STATIC_FILES};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -226,7 +226,7 @@ fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: 
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/page/{name}"), get(module));
     }
-    for &(name, text) in schism_viewer::slides::SCRIPT_MODULES {
+    for &(name, text) in schism_report::slides::SCRIPT_MODULES {
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/slides/{name}"), get(module));
     }

@@ -1,7 +1,7 @@
 //! The embedded files of the playground's page.
 
 use crate::charts;
-use schism_viewer::html_page;
+use schism_report::html_page;
 
 pub(super) const INDEX: &str = include_str!("../../page/index.html");
 

@@ -26,10 +26,10 @@ use scenarios::{Draft, drafts};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::TerminalStyle;
+use schism_report::compare::compare;
 use schism_run::RunOptions;
 use schism_scenario::Scenario;
-use schism_viewer::TerminalStyle;
-use schism_viewer::compare::compare;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use schism_classroom::lessons::{compare_variants, find_lesson};
 use schism_classroom::report::lesson_html::render_lesson_report;
-use schism_viewer::html_page::content_security_policy;
+use schism_report::html_page::content_security_policy;
 
 fn render(title: &str) -> String {
     let mut lesson_file = find_lesson("retry-storm").unwrap();

@@ -4,7 +4,7 @@ use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
 use schism_classroom::lessons::lesson_slides::LessonPresentation;
 use schism_classroom::lessons::text_template::UNAVAILABLE;
 use schism_classroom::lessons::{LessonFile, builtin_lessons, find_lesson};
-use schism_viewer::slides::DeckError;
+use schism_report::slides::DeckError;
 
 const SEED: u64 = 7;
 

@@ -3,7 +3,7 @@
 use schism_classroom::lessons::find_lesson;
 use schism_classroom::lessons::predictions::CheckedClaim;
 use schism_classroom::report::terminal_text::{format_claims, format_diagram};
-use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
+use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
 
 const HOLDS: bool = true;
 const FAILS: bool = false;

@@ -3,9 +3,9 @@
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
 use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::NodeService;
+use schism_report::compare::compare_runs;
+use schism_report::violation_text::describe_system_difference;
 use schism_run::CompletedRun;
-use schism_viewer::compare::compare_runs;
-use schism_viewer::violation_text::describe_system_difference;
 
 fn run_code(scenario: &str, service: NodeService, code: &str) -> CompletedRun {
     let (_dir, command) = write_python_program(code);

@@ -4,10 +4,10 @@ use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run, scenario};
 use schism_checks::history::OperationStatus;
 use schism_checks::{Certificate, CheckName, Verdict, Violation};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
 use schism_run::generator::generate_for_all;
 use schism_run::{LivenessResult, OperationCounts, RunOptions, RunOutcome, SiteAvailability, System, run};
 use schism_scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
-use schism_viewer::compare::{CompletionStatus, SystemComparison, compare_runs, unmet_expectations};
 use std::time::Duration;
 
 /// Compares a passing run with a copy in which operations 115, 167 and 190 have an unknown outcome.

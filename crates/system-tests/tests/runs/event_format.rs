@@ -1,11 +1,11 @@
 //! Tests of the text format of trace events.
 
+use schism_report::columnar_encoding::split_variant;
+use schism_report::event_format::*;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::time::ScenarioTime;
 use schism_trace::*;
 use schism_trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
-use schism_viewer::columnar_encoding::split_variant;
-use schism_viewer::event_format::*;
 use std::time::Duration;
 
 /// Returns a trace of 200 events with five nodes and two client hosts.
@@ -216,6 +216,6 @@ fn violation_without_a_time_is_logged_exactly_at_the_end_of_the_run() {
     // The nearest `f64` is slightly smaller.
     run.outcome.simulated_s = 64.1;
 
-    let log = schism_viewer::event_log::event_log(&run);
+    let log = schism_report::event_log::event_log(&run);
     assert_eq!(log.last().unwrap().time, ScenarioTime::from_millis(64_100));
 }

@@ -3,10 +3,10 @@
 use crate::fixtures;
 use schism_checks::{Certificate, CheckName, Violation};
 use schism_kv::{DUAL_PRIMARY, RAFT, RAFT_LOCAL_READS};
+use schism_report::event_log::event_log;
+use schism_report::explanation::Explanation;
 use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{Scenario, load};
-use schism_viewer::event_log::event_log;
-use schism_viewer::explanation::Explanation;
 
 #[test]
 fn passing_run_has_no_explanation() {

@@ -240,7 +240,7 @@ fn assert_only_follower_is_unreachable(faults: &[&str]) {
     );
 
     // Each fault lists the leader, and then the follower.
-    let targets = schism_viewer::compare::resolved_role_targets(&run);
+    let targets = schism_report::compare::resolved_role_targets(&run);
     let leader = &targets[0].host;
     assert_ne!(leader, "n1");
     for pair in targets.chunks(2) {

@@ -1,9 +1,9 @@
 //! Runs shared by several tests. Each is computed only once.
 
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::compare::{SystemComparison, compare};
 use schism_run::{CompletedRun, RunOptions, System, execute};
 use schism_scenario::{Recording, Scenario, load};
-use schism_viewer::compare::{SystemComparison, compare};
 use std::sync::LazyLock;
 
 /// The comparison of `raft` and `dual-primary` in [`scenario`] with seed 7.

@@ -1,11 +1,11 @@
 //! Tests of the HTML report and its summary.
 
 use crate::fixtures::{self, SPLIT_BRAIN};
+use schism_report::compare::compare_runs;
+use schism_report::html::render_html_report;
+use schism_report::html_page::csp_hash_source;
 use schism_run::RunOutcome;
 use schism_scenario::{ExpectedSafety, Scenario};
-use schism_viewer::compare::compare_runs;
-use schism_viewer::html::render_html_report;
-use schism_viewer::html_page::csp_hash_source;
 
 fn render_sample(title: &str) -> String {
     let mut comparison = SPLIT_BRAIN.clone();
@@ -53,7 +53,7 @@ fn csp_allows_only_the_embedded_script_and_style() {
 #[test]
 fn markup_has_no_inline_style_or_handler() {
     let page = render_sample("A cut");
-    let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between(&page, "<div class=\"top\">", "</main>");
+    let markup = schism_report::html_page::HTML_TEMPLATE.to_owned() + between(&page, "<div class=\"top\">", "</main>");
     assert!(!markup.contains(" style="), "inline style");
 
     // A handler is an attribute such as ` onclick=`.

@@ -2,10 +2,10 @@
 
 use schism_checks::{Certificate, CheckName, Verdict, Violation};
 use schism_kv::RAFT;
+use schism_report::compare::unmet_expectations;
 use schism_run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_scenario::Scenario;
 use schism_trace::time::ScenarioTime;
-use schism_viewer::compare::unmet_expectations;
 use schism_wall_clock::{DelaySample, SchedulingDelay, excuse_delayed_results};
 use std::ops::Range;
 use std::time::Duration;

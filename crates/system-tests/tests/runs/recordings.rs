@@ -5,6 +5,8 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::json_lines::outcome_to_json_line;
+use schism_report::recording_file::{RecordedTrace, decode_trace, encode_trace};
 use schism_run::{ErrorClass, RunOptions, RunOutcome, run};
 use schism_scenario::size_limits::{MAX_FAULTS, MAX_MESSAGE_FAULTS};
 use schism_scenario::{Recording, Scenario, load};
@@ -15,8 +17,6 @@ use schism_sim::fault::pattern::FaultPattern;
 use schism_sim::fault::schedule::Fault;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::{HostId, MessageKind};
-use schism_viewer::json_lines::outcome_to_json_line;
-use schism_viewer::recording_file::{RecordedTrace, decode_trace, encode_trace};
 use serde_json::Value;
 use strum::VariantArray;
 

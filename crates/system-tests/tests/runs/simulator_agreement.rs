@@ -7,13 +7,13 @@
 use rayon::prelude::*;
 use schism_checks::leader_tenures::tenures;
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::compare::unmet_expectations;
 use schism_run::{CompletedRun, OperationCounts, RunOptions, RunOutcome, System, run};
 use schism_scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::rng::seed_range::SeedRange;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{DropReason, EventKind, HostId};
-use schism_viewer::compare::unmet_expectations;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -4,6 +4,7 @@
 use crate::fixtures::replay;
 use schism_engines::RAFT_RS;
 use schism_kv::RAFT;
+use schism_report::compare::compare;
 use schism_run::generator::create_generator;
 use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{Scenario, load};
@@ -13,7 +14,6 @@ use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::EventKind;
-use schism_viewer::compare::compare;
 
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {

@@ -12,9 +12,9 @@ use schism_commands::report::{RunReport, text_timeline};
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
 };
-use schism_viewer::command_name;
-use schism_viewer::compare::compare_runs;
-use schism_viewer::html::render_html_report;
+use schism_report::command_name;
+use schism_report::compare::compare_runs;
+use schism_report::html::render_html_report;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -8,10 +8,10 @@ use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism_engines::RAFT_PAPER_FIGURE_8;
+use schism_report::slides::RunState;
 use schism_run::RunError;
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
-use schism_viewer::slides::RunState;
 use serde::{Deserialize, Serialize};
 
 const COUNTING: &str = "counting";

@@ -6,9 +6,9 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
+use schism_report::slides::RunState;
 use schism_run::RunError;
 use schism_trace::time::ScenarioTime;
-use schism_viewer::slides::RunState;
 use serde::{Deserialize, Serialize};
 
 const LEADER_DOWN: &str = "leader-down";

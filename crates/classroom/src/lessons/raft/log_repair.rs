@@ -7,8 +7,8 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{ELECTED_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
+use schism_report::slides::{NodeState, RunState};
 use schism_run::RunError;
-use schism_viewer::slides::{NodeState, RunState};
 use serde::{Deserialize, Serialize};
 
 const VARIANT: &str = "term-8";

@@ -6,10 +6,10 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::majority;
+use schism_report::slides::RunState;
 use schism_run::RunError;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, Trace};
-use schism_viewer::slides::RunState;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

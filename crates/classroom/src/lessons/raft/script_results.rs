@@ -4,10 +4,10 @@ use crate::lessons::evidence_tables::EvidenceTable;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::Measurement;
 use crate::lessons::replication_helpers::request_spans;
+use schism_report::slides::RunState;
 use schism_run::{CompletedRun, RunError};
 use schism_trace::Trace;
 use schism_trace::time::ScenarioTime;
-use schism_viewer::slides::RunState;
 
 /// Runs the script of one variant of `model`. The evidence is the state at the moment of the questions.
 ///

@@ -5,11 +5,11 @@ use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
 use schism_engines::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_report::compare::{SystemComparison, compare, compare_runs};
+use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
+use schism_report::violation_text::format_certificates;
 use schism_run::{RunOptions, System};
 use schism_scenario::Scenario;
-use schism_viewer::compare::{SystemComparison, compare, compare_runs};
-use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
-use schism_viewer::violation_text::format_certificates;
 use snapbox::{assert_data_eq, file};
 
 fn compact_text(comparison: &SystemComparison) -> String {

@@ -4,9 +4,9 @@ use crate::fixtures::{failing_run, passing_run};
 use schism_checks::{CheckName, Violation};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
+use schism_report::compare::compare_runs;
+use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
 use schism_run::CompletedRun;
-use schism_viewer::compare::compare_runs;
-use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 
 /// Returns the lines of the report between its title and the definition of availability.
 fn render_table(runs: &[CompletedRun], verbose: bool) -> Vec<String> {

@@ -2,8 +2,8 @@
 
 use crate::fixtures::failing_run;
 use schism_commands::report::{Report, RunReport};
+use schism_report::TerminalStyle;
 use schism_run::RunCounters;
-use schism_viewer::TerminalStyle;
 
 #[test]
 fn violation_is_reported_with_evidence() {

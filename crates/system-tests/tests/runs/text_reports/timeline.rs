@@ -2,9 +2,9 @@
 
 use crate::fixtures::{failing_run, passing_run};
 use schism_commands::report::text_timeline::render_timeline;
+use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
-use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle};
 
 #[test]
 fn timeline_shows_roles_crashes_pauses_and_violations() {
