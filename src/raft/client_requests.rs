@@ -14,7 +14,7 @@ use openraft::ReadPolicy;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::rt::WatchReceiver;
-use schism_openraft_core::leadership::responsive_leader;
+use schism_openraft_node::leadership::responsive_leader;
 use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_sim::host::{Host, lock};
 use schism_trace::HostId;

@@ -7,7 +7,7 @@ use openraft::EmptyNode;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
-use schism_openraft_core::network::{NetworkAdapter, Request, RequestOf, Response};
+use schism_openraft_node::network::{NetworkAdapter, Request, RequestOf, Response};
 use schism_sim::host::current_host;
 use schism_trace::postcard_encoding::{decode, encode};
 use schism_trace::{HostId, MessageKind};

@@ -12,7 +12,7 @@
 //! * [`type_config`]: openraft's type parameters.
 //! * [`runtime`]: time, tasks and randomness from the host.
 //!
-//! [`schism_openraft_core`] has the rest, which the store shares with any other openraft application: the RPCs, the
+//! [`schism_openraft_node`] has the rest, which the store shares with any other openraft application: the RPCs, the
 //! membership changes, and the wrappers that record the storage calls for the checks.
 
 pub mod client_requests;
@@ -33,7 +33,7 @@ use client_requests::ReadMode;
 use node::{RaftClusterConfig, SharedNodeState};
 use node_id::NodeId;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
-use schism_openraft_core::settings::{max_round_trip, openraft_config};
+use schism_openraft_node::settings::{max_round_trip, openraft_config};
 use schism_run::systems::row_database::DEFAULT_SLACK_BYTES;
 use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,

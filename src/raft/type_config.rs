@@ -6,7 +6,7 @@ use openraft::errors::RPCError;
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{EmptyNode, EntryPayload};
-use schism_openraft_core::observer::ObservedStateMachine;
+use schism_openraft_node::observer::ObservedStateMachine;
 use schism_trace::kv::Command;
 use schism_trace::{HostId, LogPosition};
 

@@ -15,7 +15,7 @@ use schism_kv::raft::state_types::RaftAppliedState;
 use schism_kv::raft::type_config::{Entry, NodeId, TypeConfig, Vote};
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::write_queue::WriteQueue;
-use schism_openraft_core::observer::Observer;
+use schism_openraft_node::observer::Observer;
 use schism_run::CompletedRun;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_sim::disk::block_device::MemoryDevice;

@@ -192,7 +192,7 @@ fn spawn_external(checker: &str, row: usize) -> Child {
         .spawn()
         .unwrap_or_else(|error| panic!("cannot start {checker}: {error}"));
 
-    let json = schism_check::history::formats::write_json(&generate_history(row));
+    let json = schism_models::history::formats::write_json(&generate_history(row));
     let mut input = child.stdin.take().expect("the standard input is piped");
     input
         .write_all(json.as_bytes())

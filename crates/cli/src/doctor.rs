@@ -36,7 +36,7 @@ impl DoctorArgs {
 
         if self.feature == Feature::Programs {
             // A real sandbox also reveals restrictions that are not in the table.
-            schism_process::Command::new("true")
+            schism_linux::Command::new("true")
                 .check()
                 .map_err(|error| CliError::Harness(error.to_string()))?;
         }

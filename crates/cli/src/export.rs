@@ -2,7 +2,6 @@
 
 use super::history_input::{HistoryInputArgs, history_error, input_path};
 use clap::{Args, ValueEnum};
-use schism_check::history::formats::{self, FormatError, HistoryFileContents};
 use schism_checks::history::ColumnarHistory;
 use schism_commands::help::with_system_names;
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
@@ -10,6 +9,7 @@ use schism_commands::report::perfetto_export::to_perfetto;
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, SeedArg, SimArg, SystemArg, Terminal, load_input, parse_system,
 };
+use schism_models::history::formats::{self, FormatError, HistoryFileContents};
 use schism_report::atomic_file::write_atomic;
 use schism_run::{CompletedRun, RunOptions, System, execute, generate};
 use schism_scenario::RunInput;

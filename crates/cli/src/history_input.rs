@@ -2,9 +2,9 @@
 
 use clap::{Args, ValueEnum};
 use flate2::read::MultiGzDecoder;
-use schism_check::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
 use schism_commands::CliError;
 use schism_commands::Terminal;
+use schism_models::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
 use std::fs::File;
 use std::io::{BufReader, Cursor, Read, stdin};
 

@@ -8,7 +8,7 @@ use openraft::type_config::alias::{AppDataOf, NodeIdOf, NodeOf, SnapshotDataOf};
 use openraft::{Raft, ReadPolicy};
 use proptest::strategy::Strategy;
 use schism_disk::crash_model::CrashModel;
-use schism_openraft_core::SupportedTypeConfig;
+use schism_openraft_node::SupportedTypeConfig;
 use schism_sim::fault::kinds::FaultKindId;
 use send_wrapper::SendWrapper;
 use std::error::Error;

@@ -6,7 +6,7 @@
 use crate::observations::{Observations, OperationResult, ReferenceResponse, StateSource};
 use schism_checks::history::{History, Operation};
 use schism_checks::{Certificate, CheckName, Finding, Seconds, Violation};
-use schism_openraft_core::debug_hash::{hash_text, sort_maps_and_sets};
+use schism_openraft_node::debug_hash::{hash_text, sort_maps_and_sets};
 use schism_run::ModelCheckResult;
 use schism_trace::HostId;
 use std::fmt::{self, Debug};

@@ -73,13 +73,13 @@ pub use application::{Application, Command, Node, SnapshotData};
 pub use disk::Disk;
 pub use schism_disk::crash_model::CrashModel;
 pub use schism_macros::openraft_test as test;
-pub use schism_openraft_core::SupportedTypeConfig;
-pub use schism_openraft_core::observer::{ObservedLog, ObservedStateMachine, Observer};
+pub use schism_openraft_node::SupportedTypeConfig;
+pub use schism_openraft_node::observer::{ObservedLog, ObservedStateMachine, Observer};
 pub use schism_sim::fault::kinds::FaultKindId;
 
 /// The items to which the test attribute expands.
 #[doc(hidden)]
 pub mod __private {
     pub use crate::test_entry::run_test;
-    pub use schism_harness::TestLocation;
+    pub use schism_service::TestLocation;
 }

@@ -7,7 +7,7 @@ use crate::application::{Application, SnapshotData};
 use crate::disk::Disk;
 use crate::run_state::RunState;
 use openraft::type_config::alias::{NodeIdOf, NodeOf};
-use schism_openraft_core::network::{NetworkAdapter, Request, RequestOf, Response};
+use schism_openraft_node::network::{NetworkAdapter, Request, RequestOf, Response};
 use schism_sim::host::current_host;
 use schism_trace::postcard_encoding::{decode, encode};
 use schism_trace::{HostId, MessageKind};

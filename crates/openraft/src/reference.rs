@@ -9,7 +9,7 @@ use crate::responders::Responders;
 use crate::run_state::RunState;
 use futures_util::stream;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
-use schism_openraft_core::network::HostNetwork;
+use schism_openraft_node::network::HostNetwork;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::Host;

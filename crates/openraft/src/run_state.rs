@@ -7,7 +7,7 @@ use crate::members::Members;
 use crate::observations::Observations;
 use crate::recorded_state_machine::RunHandle;
 use openraft::Config;
-use schism_openraft_core::settings::openraft_config;
+use schism_openraft_node::settings::openraft_config;
 use schism_run::systems::Deployment;
 use schism_scenario::{RunSettings, SimplifiedCommand};
 use schism_sim::executor::process_table::NodePanic;

@@ -81,14 +81,14 @@
 pub mod net;
 pub mod prelude;
 
-pub use schism_harness::{CallRequest, CallResult, ClientError, Cluster, FaultHandle, HostNames, Service};
-#[cfg(feature = "process")]
-pub use schism_harness::{Program, ProgramError, StopSignal};
 pub use schism_macros::test;
 pub use schism_run::systems::SystemUnderTest;
 /// An error in a system file, with its location and a remedy.
 #[cfg(feature = "system-file")]
 pub use schism_scenario::ScenarioError as SystemFileError;
+pub use schism_service::{CallRequest, CallResult, ClientError, Cluster, FaultHandle, HostNames, Service};
+#[cfg(feature = "process")]
+pub use schism_service::{Program, ProgramError, StopSignal};
 pub use schism_sim::{buggify, sometimes};
 #[cfg(feature = "system-file")]
 pub use schism_system_file::SystemFile;
@@ -132,12 +132,12 @@ pub mod membership {
 ///
 /// For your own, implement [`Model`](model::Model) and [`WorkloadModel`](model::WorkloadModel).
 pub mod model {
-    pub use schism_check::models::{
+    pub use schism_checks::{Model, OperationTimes};
+    pub use schism_models::models::{
         Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
         QueueResponse, Register, Set, SetOp, SetResponse,
     };
-    pub use schism_checks::{Model, OperationTimes};
-    pub use schism_harness::{Consistency, ConvergentModel, Update, WorkloadModel};
+    pub use schism_service::{Consistency, ConvergentModel, Update, WorkloadModel};
 }
 
 /// Nodes in any language, which exchange JSON lines with the simulator.
@@ -165,5 +165,5 @@ pub mod time {
 #[doc(hidden)]
 pub mod __private {
     pub use schism_checks::SearchBudget;
-    pub use schism_harness::{Isolation, TestLocation, TestSettings};
+    pub use schism_service::{Isolation, TestLocation, TestSettings};
 }

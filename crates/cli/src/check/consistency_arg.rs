@@ -1,8 +1,8 @@
 //! The `--consistency` option.
 
 use clap::ValueEnum;
-use schism_check::models::ConsistencyModel;
 use schism_commands::CliError;
+use schism_models::models::ConsistencyModel;
 
 /// A consistency model that can be selected with `--consistency`.
 #[derive(Debug, Clone, Copy, ValueEnum)]

@@ -1,11 +1,11 @@
 //! Checks a history against a model other than a register, and builds the report.
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys_shown};
-use schism_check::history::formats::{Edn, FormatError, RawHistory, RawOperation};
-use schism_check::models::{ConsistencyModel, NamedModel};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::explain::{TimelineDetail, format_time};
 use schism_checks::{ModelVerdict, SearchBudget, ViolationEvidence};
+use schism_models::history::formats::{Edn, FormatError, RawHistory, RawOperation};
+use schism_models::models::{ConsistencyModel, NamedModel};
 use schism_report::TerminalStyle;
 use schism_report::text_table::{Column, format_rows};
 use schism_trace::time::ScenarioTime;

@@ -1,7 +1,6 @@
 //! Checks a register history and builds the report.
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
-use schism_check::history::formats::{InitialValue, InitialValueError};
 use schism_checks::history::ColumnarHistory;
 use schism_checks::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism_checks::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
@@ -9,6 +8,7 @@ use schism_checks::linearizability::verify::{self, VerifyError};
 use schism_checks::linearizability::{
     self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
 };
+use schism_models::history::formats::{InitialValue, InitialValueError};
 use schism_report::shell_quote;
 use schism_report::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;

@@ -2,9 +2,9 @@
 
 use crate::{Defect, GARBAGE, PERIOD};
 use schism::prelude::*;
-use schism_harness::run_target_for_service;
 use schism_run::RunTarget;
 use schism_scenario::RunSettings;
+use schism_service::run_target_for_service;
 use schism_sim::host::lock;
 use schism_trace::time::TrueTime;
 use serde::{Serialize, de::DeserializeOwned};

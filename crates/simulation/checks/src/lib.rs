@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
-//! Use the `schism-check` crate, which re-exports them and adds file formats and models.
+//! Use the `schism-models` crate, which re-exports them and adds file formats and models.
 
 mod finding;
 pub mod history;

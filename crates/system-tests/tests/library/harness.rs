@@ -13,12 +13,12 @@ mod unsupported_code;
 
 use schism::host::Host;
 use schism::net::Stream;
-use schism_check::models::KeyValue;
-use schism_harness::{CallRequest, CallResult, Service, TestLocation, TestSettings, run_target_for_service};
 use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use schism_models::models::KeyValue;
 use schism_run::systems::SystemUnderTest;
 use schism_run::{CompletedRun, RunOptions, execute_target};
 use schism_scenario::Scenario;
+use schism_service::{CallRequest, CallResult, Service, TestLocation, TestSettings, run_target_for_service};
 use schism_trace::EventKind;
 use schism_trace::kv::{Command, Op, Response};
 use serde::{Serialize, de::DeserializeOwned};

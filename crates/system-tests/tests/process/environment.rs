@@ -1,7 +1,7 @@
 //! Programs find what they expect of a machine.
 
 use crate::simulation::Run;
-use schism_process::{Command, PROJECT_DIR};
+use schism_linux::{Command, PROJECT_DIR};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 

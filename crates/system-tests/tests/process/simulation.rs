@@ -1,7 +1,7 @@
 //! Builds the test programs and runs them.
 
 use schism_disk::crash_model::CrashModel;
-use schism_process::Command;
+use schism_linux::Command;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_sim::fault::topology::{SiteSpec, Topology};

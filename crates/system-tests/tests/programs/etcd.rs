@@ -1,6 +1,6 @@
 //! Tests the lock sessions of the etcd client against a real server.
 
-use schism_harness::{ClusterLayout, Program};
+use schism_service::{ClusterLayout, Program};
 use schism_system_file::clients::adapter::AdapterPipes;
 use schism_system_file::clients::{
     ByteStream, ClientHosts, LocalBoxFuture, LockRequest, LockSession, StoreClient, StoreClients,

@@ -14,7 +14,7 @@ use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism_kv::raft::messages::{Envelope, PostcardAdapter, VoteCall};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
-use schism_openraft_core::network::{AppendResults, PeerClient, pipeline};
+use schism_openraft_node::network::{AppendResults, PeerClient, pipeline};
 use schism_sim::host::{Host, lock};
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::MessageKind;

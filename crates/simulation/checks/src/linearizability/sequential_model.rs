@@ -69,7 +69,7 @@ pub trait Model {
 
     /// Checks the history of one key with a specialized algorithm. The operations are in order of invocation.
     ///
-    /// Returns `None` if no such algorithm applies. `schism_check::check` falls back to the search if this method
+    /// Returns `None` if no such algorithm applies. `schism_models::check` falls back to the search if this method
     /// returns `None` or [`ModelVerdict::Inconclusive`].
     #[doc(hidden)]
     fn fast_check(

@@ -8,7 +8,7 @@
 //! The destructors of a crashed process cannot write. The next process gets a new mount, so leftover handles cannot
 //! reach its files and the kernel retains no cached state.
 //!
-//! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
+//! If the node runs external programs, `schism_linux` mounts the file system for them, and simulates the latency of
 //! each sync.
 
 use crate::context::{AbortCause, RunContext};
@@ -213,7 +213,7 @@ impl DataDir {
         }
 
         let counts = mount.disk.file_system().counts();
-        // `schism_process` simulates the syncs of external programs.
+        // `schism_linux` simulates the syncs of external programs.
         let syncs = if mount.is_external() {
             0
         } else {

@@ -1,0 +1,119 @@
+//! The command and the startup check of a program written for Maelstrom, which runs as a simulated process.
+
+use super::error::EnvironmentError;
+use super::stderr_capture::{ProcessExit, describe_simulated_exit};
+use schism_linux::{Child, Command, PipeReader, PipeWriter};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::fault::topology::{SiteSpec, Topology};
+use schism_sim::host::Host;
+use schism_sim::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// The environment variables that a program inherits. They select the interpreter of a script, and its packages.
+const INHERITED_VARS: [&str; 2] = ["PATH", "PYENV_VERSION"];
+/// The simulated time that the startup check waits for output. Maelstrom waits as long for `init_ok`.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The `init` message of a single-node cluster.
+const INIT_LINE: &str = concat!(
+    r#"{"id":0,"src":"c0","dest":"n0","body":{"msg_id":1,"type":"init","node_id":"n0","node_ids":["n0"]}}"#,
+    "\n"
+);
+
+/// Returns the command for a command line. It runs in the current directory, so that relative paths work.
+fn build_command(argv: &[String]) -> Command {
+    let mut command = Command::new(&argv[0]).args(&argv[1..]).with_user_home().piped();
+    if let Ok(dir) = std::env::current_dir() {
+        command = command.project_dir(&dir).current_dir(dir);
+    }
+    for name in INHERITED_VARS {
+        if let Ok(value) = std::env::var(name) {
+            command = command.env(name, value);
+        }
+    }
+    command
+}
+
+/// Starts a process on `host`, and returns it with its standard input and output.
+pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeReader) {
+    let mut child = build_command(argv).spawn(host);
+    let stdin = child.stdin.take().expect("the command is piped");
+    let stdout = child.stdout.take().expect("the command is piped");
+    (child, stdin, stdout)
+}
+
+/// Checks that a program starts, meaning that it writes output after `init` in a simulation of one node.
+///
+/// # Errors
+/// Returns an error if this machine cannot simulate processes, or if the program does not exist, exits or stays silent.
+pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentError> {
+    let command = argv.join(" ");
+    if let Err(error) = build_command(argv).check() {
+        return Err(EnvironmentError::CannotSimulate { command, error });
+    }
+
+    // The node stores here whether the program wrote output or exited. The simulation runs until then, or times out.
+    let result = Rc::new(RefCell::new(None));
+    let node_result = result.clone();
+    let node = move |host: Host| -> ProcessFuture {
+        let result = node_result.clone();
+        Box::pin(async move {
+            let started = wait_for_output(argv, &host).await;
+            result.replace(Some(started));
+        })
+    };
+    let simulated = simulate_while(&single_node_spec(), &Rc::new(node), &|| result.borrow().is_none());
+
+    // A limit of the simulator or of the machine is not an error in the command line. The first run reports it.
+    if matches!(simulated, Err(SimulationError::Aborted(..))) {
+        return Ok(());
+    }
+    match result.take() {
+        Some(Ok(())) => Ok(()),
+        Some(Err(exit)) => Err(EnvironmentError::ExitAtStartup { command, exit }),
+        // The simulation itself has failed, so the program's silence is inconclusive.
+        None if simulated.is_err() => Ok(()),
+        None => Err(EnvironmentError::SilentAtStartup {
+            command,
+            timeout: STARTUP_TIMEOUT,
+        }),
+    }
+}
+
+/// Sends `init` to a new process and waits for its first output. Returns an error if it exits instead.
+async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), ProcessExit> {
+    let (child, mut stdin, mut stdout) = spawn(argv, host);
+    // The process may exit without reading its input.
+    let _ = stdin.write_all(INIT_LINE.as_bytes()).await;
+    tokio::select! {
+        biased;
+        Ok(_) = stdout.read_u8() => Ok(()),
+        status = child.wait() => Err(describe_simulated_exit(status, "`init`", &child.output())),
+    }
+}
+
+fn single_node_spec() -> SimulationSpec {
+    let topology = Topology::from_sites([SiteSpec {
+        name: "site".into(),
+        nodes: 1,
+        has_clients: false,
+        is_witness: false,
+    }]);
+
+    SimulationSpec {
+        seed: 0,
+        start_date: None,
+        simulator: SimulatorKind::Fast,
+        tick: Duration::from_millis(1),
+        duration: STARTUP_TIMEOUT,
+        latency: SimulationSpec::latency_matrix(&topology, |_, _| Duration::ZERO),
+        topology,
+        baseline: Default::default(),
+        crash_model: Default::default(),
+        schedule: Default::default(),
+        patterns: Default::default(),
+        message_faults: None,
+    }
+}

@@ -1,0 +1,339 @@
+//! A cluster of external node programs, and the state that the nodes and clients of a run share.
+//!
+//! * [`node_program`]: the program that the nodes run, and the service that it implements.
+//! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that uses the lockstep protocol.
+//! * `maelstrom_node`, `maelstrom_process`: the same for a node written for Maelstrom.
+//! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
+//! * `error`, `abbreviation`: the failures of a node process, and excerpts of its output for their messages.
+//! * `raft_report`: the Raft state that a node reports.
+//! * `event_journal`: the events that nodes have handled, for explaining a failure.
+//! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
+//!   process cannot block the simulator.
+//! * `message_router`, `outbox`: delivery of incoming messages and routing of outgoing messages.
+//! * `workload_trait`, `lin_kv_workload`, `client_requests`: generation of client requests and interpretation of the
+//!   responses.
+//! * `request_coverage`: the requests that a run left untested.
+//! * `maelstrom_services`: Maelstrom's built-in services.
+//! * `determinism_check`: checks that a node responds identically to the same events.
+
+pub(crate) mod abbreviation;
+mod client_requests;
+mod determinism_check;
+pub(crate) mod error;
+pub(crate) mod event_journal;
+mod interruptible_pipe;
+pub(crate) mod lin_kv_workload;
+mod lockstep_node;
+pub(crate) mod lockstep_process;
+mod maelstrom_node;
+mod maelstrom_process;
+mod maelstrom_services;
+mod message_router;
+pub(crate) mod node_program;
+#[cfg(unix)]
+mod orphan_guard;
+mod outbox;
+pub(crate) mod output_parser;
+pub(crate) mod process_group;
+mod raft_report;
+mod request_coverage;
+mod stderr_capture;
+pub(crate) mod workload_trait;
+
+use client_requests::RequestTracker;
+use determinism_check::NodeTranscript;
+use error::{NodeError, ProgramError};
+use event_journal::EventJournal;
+use lockstep_process::LockstepChild;
+use maelstrom_node::SetupRequest;
+use message_router::MessageRouter;
+use node_program::{NodeProgram, NodeProtocol};
+use output_parser::NodeOutput;
+use raft_report::ReportedLog;
+use schism_run::systems::{
+    AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
+    PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
+};
+use schism_sim::executor::host_task::ProcessFuture;
+use schism_sim::host::{Host, SimStateAccess, lock};
+use schism_trace::HostId;
+use schism_trace::kv::{Op, Response};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
+
+/// The time that Maelstrom allows gossiping replicas to converge after the last fault.
+const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
+
+/// A cluster whose nodes are external processes. Clones share the same state.
+#[derive(Clone)]
+pub(crate) struct NodesCluster {
+    shared: Arc<ClusterState>,
+}
+
+/// The state shared by the nodes and clients of a run.
+pub(crate) struct ClusterState {
+    /// The program that every node runs.
+    pub program: &'static NodeProgram,
+    /// The deployment parameters passed to the nodes.
+    pub deployment: Deployment,
+    /// The router that holds delivered messages and pending client requests.
+    pub router: Arc<MessageRouter>,
+    requests: RequestTracker,
+    /// The nodes that have reported being leader, by term.
+    leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
+    /// The Raft log that each node last reported.
+    raft_logs: Mutex<BTreeMap<HostId, ReportedLog>>,
+    /// The node that each final read is meant for, by operation ID.
+    final_reads: Mutex<BTreeMap<u32, HostId>>,
+    /// The reason why the run was aborted, if it was.
+    abort_reason: Mutex<Option<String>>,
+    /// The events to replay after the run for the determinism check.
+    transcript: Mutex<Option<NodeTranscript>>,
+    /// The events of lockstep nodes, if the caller wants them.
+    journal: Option<EventJournal>,
+    /// The setup request that each node written for Maelstrom has yet to respond to.
+    pending_setup: Mutex<BTreeMap<HostId, SetupRequest>>,
+}
+
+impl NodesCluster {
+    /// Creates a cluster whose nodes run `program` and whose clients run `workload`.
+    pub(crate) fn new(
+        program: &'static NodeProgram,
+        workload: Arc<dyn NodeWorkload>,
+        deployment: &Deployment,
+        journal: Option<EventJournal>,
+    ) -> NodesCluster {
+        let shared = ClusterState {
+            program,
+            deployment: deployment.clone(),
+            router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
+            requests: RequestTracker::new(workload),
+            leaders: Mutex::default(),
+            raft_logs: Mutex::default(),
+            final_reads: Mutex::default(),
+            abort_reason: Mutex::default(),
+            transcript: Mutex::default(),
+            journal,
+            pending_setup: Mutex::default(),
+        };
+        NodesCluster {
+            shared: Arc::new(shared),
+        }
+    }
+
+    /// Returns the requests and responses so far, by operation ID in the history.
+    pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
+        self.shared.requests.exchanges()
+    }
+
+    /// Returns the name of the node that answered each final read, by operation ID.
+    pub(crate) fn final_reads(&self) -> BTreeMap<u32, String> {
+        self.answered_final_reads()
+            .into_iter()
+            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
+            .collect()
+    }
+
+    /// Returns the operation ID of the last final read that was sent to each node that answered none, and its name.
+    pub(crate) fn unanswered_final_reads(&self) -> Vec<(u32, String)> {
+        let answered = self.answered_final_reads();
+        let exchanges = self.exchanges();
+        let reads = lock(&self.shared.final_reads);
+
+        let unanswered = reads
+            .iter()
+            .filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
+        let last_reads: BTreeMap<HostId, u32> = unanswered.map(|(read, node)| (*node, *read)).collect();
+        last_reads
+            .into_iter()
+            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
+            .collect()
+    }
+
+    /// Returns the operation ID of the last final read that each node answered.
+    fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
+        let exchanges = self.exchanges();
+        let reads = lock(&self.shared.final_reads);
+        let is_answered = |read: &u32| exchanges.get(read).is_some_and(|exchange| exchange.outcome.is_some());
+        reads
+            .iter()
+            .filter(|(read, _)| is_answered(read))
+            .map(|(read, node)| (*node, *read))
+            .collect()
+    }
+
+    /// Returns the nodes that have reported being leader, by term.
+    pub(crate) fn leaders(&self) -> BTreeMap<u64, BTreeSet<HostId>> {
+        lock(&self.shared.leaders).clone()
+    }
+}
+
+impl ClusterState {
+    /// Aborts the run without a verdict. Only the first reason is kept.
+    pub(crate) fn abort(&self, reason: String) {
+        lock(&self.abort_reason).get_or_insert(reason);
+    }
+
+    /// Reports that the program on `host` has crashed or violated the protocol.
+    pub(crate) fn report_program_error(&self, host: &Host, error: &ProgramError) {
+        let message = format!("`{}` {error}", self.program.argv.join(" "));
+        host.sim_state().report_program_panic(host.id(), message);
+    }
+
+    fn promised_consistency(&self) -> PromisedConsistency {
+        if !self.requests.workload().is_eventually_consistent() {
+            return PromisedConsistency::Linearizable;
+        }
+
+        let (_, election_max) = self.deployment.election_timeout;
+        let gossip_time = 3 * election_max;
+        let within = match self.program.protocol {
+            NodeProtocol::Lockstep => gossip_time,
+            NodeProtocol::Maelstrom => gossip_time.max(MAELSTROM_CONVERGENCE_TIME),
+        };
+        PromisedConsistency::Eventual { within }
+    }
+
+    /// Records that `host` has reported being leader in `term`.
+    pub(crate) fn record_leader(&self, host: &Host, term: u64) {
+        lock(&self.leaders).entry(term).or_default().insert(host.id());
+    }
+
+    /// Records that a process has started on `host`.
+    pub(crate) fn record_start(&self, host: &Host) {
+        let mut transcript = lock(&self.transcript);
+        match &mut *transcript {
+            Some(transcript) => transcript.record_start(host),
+            None => *transcript = NodeTranscript::for_selected_node(host),
+        }
+    }
+
+    /// Sends `event` to a node process and returns the process's output. If the node is selected for the determinism
+    /// check, also records the event and the output.
+    pub(crate) fn send_event(
+        &self,
+        host: &Host,
+        child: &mut LockstepChild,
+        event: &str,
+    ) -> Result<NodeOutput, NodeError> {
+        let output = child.send_event(event);
+        if let Some(transcript) = &mut *lock(&self.transcript) {
+            transcript.record(host, event, &output);
+        }
+        output
+    }
+}
+
+impl Cluster for NodesCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: self.shared.promised_consistency(),
+            availability: PromisedAvailability::EventuallyWithMajority,
+            needs_warm_up: false,
+            exposes_state: false,
+            reads_consume: false,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: false,
+            capabilities: SystemCapabilities {
+                disks: self.shared.program.protocol == NodeProtocol::Lockstep,
+                ..SystemCapabilities::ALL
+            },
+            observability: Observability::NodeProtocol,
+            executor: ExecutorRequirement::Fast,
+            election_timeout: None,
+            max_round_trip: None,
+        }
+    }
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let cluster = self.shared.clone();
+        let program = cluster.program;
+        match program.protocol {
+            NodeProtocol::Lockstep => {
+                host.run_local::<schism_linux::CpuPin>();
+                let process = LockstepChild::spawn(&program.argv, host.name());
+                Box::pin(lockstep_node::run(cluster, host, process))
+            }
+            NodeProtocol::Maelstrom => Box::pin(maelstrom_node::run(cluster, host)),
+        }
+    }
+
+    fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        Box::pin(self.shared.requests.attempt(&self.shared, attempt))
+    }
+
+    fn describe_operation(&self, operation: u32, op: Op, _: Option<Response>) -> Option<OperationText> {
+        let op = self.adapt_operation(op);
+        let request = self.shared.requests.workload().request(ClientInvocation {
+            client: 0,
+            operation,
+            op,
+        });
+        // The `from` of a cas is chosen during the run.
+        if request["type"] == "cas" {
+            return None;
+        }
+
+        Some(OperationText {
+            key: op.key().0.into(),
+            request: request.to_string(),
+            response: None,
+        })
+    }
+
+    fn is_idempotent(&self, operation: u32) -> bool {
+        self.shared.requests.is_idempotent(operation)
+    }
+
+    fn record_final_read(&self, operation: u32, node: HostId) {
+        lock(&self.shared.final_reads).insert(operation, node);
+    }
+
+    fn external_failure(&self) -> Option<String> {
+        lock(&self.shared.abort_reason).clone()
+    }
+
+    /// Replays one node's events in a fresh process and describes the first difference in its output.
+    fn find_nondeterminism(&self) -> Option<String> {
+        let transcript = lock(&self.shared.transcript).take()?;
+        match transcript.find_divergence(&self.shared.program.argv) {
+            Ok(divergence) => divergence,
+            Err(error) => {
+                let reason = format!("{}, during the determinism check: {error}", transcript.node());
+                self.shared.abort(reason);
+                None
+            }
+        }
+    }
+
+    fn find_untested(&self) -> Vec<String> {
+        let cluster = &self.shared;
+        let mut untested = request_coverage::find_unsuccessful_requests(&self.exchanges());
+
+        if let Some((node, request)) = lock(&cluster.pending_setup).first_key_value() {
+            let node = cluster.router.describe_node(*node);
+            untested.push(format!(
+                "{node} did not respond to `{request}` with `{request}_ok` and `in_reply_to`"
+            ));
+        }
+
+        if cluster.requests.workload().is_eventually_consistent() {
+            let reads = self.answered_final_reads();
+            // A client reads the nodes in order, and does not get past one that does not respond.
+            if let Some(unread) = cluster.deployment.nodes().find(|node| !reads.contains_key(node)) {
+                let node = cluster.router.describe_node(unread);
+                untested.push(format!("convergence was not checked: {node} answered no final `read`"));
+            }
+        }
+        untested
+    }
+}
+
+impl SystemUnderTest for NodesCluster {
+    fn adapt_operation(&self, op: Op) -> Op {
+        self.shared.program.adapt_operation(op)
+    }
+}

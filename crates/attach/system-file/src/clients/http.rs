@@ -1,0 +1,438 @@
+//! A client for key-value stores with an HTTP interface, whose requests the system file describes.
+//!
+//! Each request has its own connection. If a server closed an idle connection at the same time, the outcome of the next
+//! request on it would be unknown.
+
+use super::{
+    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+    find_node, http_connection, malformed_response, parse_written_value,
+};
+use crate::http_spec::{HttpSpec, RequestTemplate, ResponseMeaning, with_operation};
+use hyper::header::LOCATION;
+use hyper::{Request, Uri};
+use schism_linux::{DATA_DIR, Placeholders};
+use schism_scenario::HostSettings;
+use schism_service::{ClusterLayout, PlaceholderDefinitions};
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op, Response, Value};
+use serde_json::Value as Json;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub(super) struct HttpClient {
+    hosts: Rc<dyn ClientHosts>,
+    spec: HttpSpec,
+    host_settings: HostSettings,
+    placeholders: BTreeMap<HostId, Placeholders>,
+    get_progress: RefCell<Progress>,
+    put_progress: RefCell<Progress>,
+    /// The first sign that the system file does not fit the store.
+    failure: OnceCell<String>,
+    /// The attempts to write each value.
+    writes: RefCell<BTreeMap<Value, WriteAttempts>>,
+}
+
+#[derive(Default)]
+struct WriteAttempts {
+    /// The number of requests that were sent and not refused.
+    unrefused: u32,
+    /// The first refused request with each distinct response, by that response. Any of them may have taken effect.
+    refusals: BTreeMap<String, String>,
+}
+
+/// The furthest that any request of one kind has got, with the last such request and its result.
+#[derive(Default)]
+struct Progress {
+    stage: Stage,
+    last: String,
+}
+
+impl Progress {
+    /// Explains why no request of this `kind` has succeeded, if any was attempted.
+    fn describe_failure(&self, kind: &str) -> Option<String> {
+        let last = &self.last;
+        match self.stage {
+            Stage::Unsent | Stage::Succeeded => None,
+            Stage::Connecting => Some(format!(
+                "no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"
+            )),
+            Stage::Sent | Stage::Responded => Some(format!("no {kind} succeeded: {last}")),
+        }
+    }
+}
+
+/// A request that has received a response.
+struct Exchange {
+    /// The method and the URL.
+    sent: String,
+    /// The description of the response.
+    returned: String,
+    response: hyper::Response<String>,
+}
+
+impl Exchange {
+    fn new(sent: String, response: hyper::Response<String>) -> Exchange {
+        let returned = format!(
+            "returned {} with the body `{:.200}`",
+            response.status(),
+            response.body().trim()
+        );
+        Exchange {
+            sent,
+            returned,
+            response,
+        }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} {}", self.sent, self.returned)
+    }
+
+    fn status_and_body(&self) -> String {
+        format!("{} {:.200}", self.response.status(), self.response.body())
+    }
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    #[default]
+    Unsent,
+    Connecting,
+    Sent,
+    Responded,
+    Succeeded,
+}
+
+/// The reason why a response has no valid value.
+#[derive(Debug, PartialEq, Eq)]
+enum ValueError {
+    /// It is a JSON object, so the system file must say where the value is.
+    NeedsPointer,
+    /// It has no field at the pointer.
+    MissingField,
+    /// No client writes such a value.
+    Invalid,
+}
+
+impl HttpClient {
+    pub(super) fn new(
+        hosts: Rc<dyn ClientHosts>,
+        spec: &HttpSpec,
+        definitions: &PlaceholderDefinitions,
+        layout: &ClusterLayout,
+    ) -> HttpClient {
+        let for_node = |node| {
+            definitions
+                .placeholders(node, layout, |_| DATA_DIR.to_owned())
+                .expect("lists were validated")
+        };
+        let placeholders = layout.nodes().into_iter().map(|node| (node, for_node(node))).collect();
+
+        HttpClient {
+            hosts,
+            spec: spec.clone(),
+            host_settings: definitions.hosts.clone(),
+            placeholders,
+            get_progress: RefCell::default(),
+            put_progress: RefCell::default(),
+            failure: OnceCell::new(),
+            writes: RefCell::default(),
+        }
+    }
+
+    fn find_node(&self, url: &Uri) -> Option<HostId> {
+        find_node(self.placeholders.keys().copied(), &self.host_settings, url)
+    }
+
+    fn fail(&self, problem: String) -> StoreError {
+        self.failure.get_or_init(|| problem);
+        StoreError::Indeterminate
+    }
+
+    fn record_progress(&self, op: Op, stage: Stage, describe: impl FnOnce() -> String) {
+        let mut progress = match op {
+            Op::Get { .. } => self.get_progress.borrow_mut(),
+            Op::Put { .. } => self.put_progress.borrow_mut(),
+            Op::Delete { .. } | Op::Cas { .. } => return,
+        };
+        if stage >= progress.stage {
+            progress.stage = stage;
+            progress.last = describe();
+        }
+    }
+
+    fn record_write(&self, op: Op, update: impl FnOnce(&mut WriteAttempts)) {
+        if let Op::Put { value, .. } | Op::Cas { new: value, .. } = op {
+            update(self.writes.borrow_mut().entry(value).or_default());
+        }
+    }
+
+    /// Returns the value in the response to a get, or `None` if the key is absent. `pointer` locates it in a JSON body.
+    fn read_value(&self, exchange: &Exchange, pointer: Option<&str>) -> Result<Option<Value>, StoreError> {
+        let configuration_error = |remedy: &str| Err(self.fail(format!("{}, {remedy}", exchange.describe())));
+
+        match parse_value(exchange.response.body(), pointer) {
+            Ok(None) => Ok(None),
+            Ok(Some(value)) => {
+                self.check_not_refused(value, exchange)?;
+                Ok(Some(value))
+            }
+            Err(ValueError::MissingField) if self.spec.get.optional => Ok(None),
+            Err(ValueError::MissingField) => configuration_error(&format!(
+                "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits the \
+                 field for an absent key",
+                pointer.unwrap_or_default()
+            )),
+            Err(ValueError::NeedsPointer) => {
+                configuration_error(r#"so `get` needs a JSON pointer, such as value = "/value""#)
+            }
+            Err(ValueError::Invalid) => Err(StoreError::Invalid(format!(
+                "{}, which no client wrote",
+                exchange.describe()
+            ))),
+        }
+    }
+
+    /// Fails if a get has returned a value whose writes were all refused. The checkers would report only the
+    /// consequences, and not that `refused` may be wrong.
+    fn check_not_refused(&self, value: Value, get: &Exchange) -> Result<(), StoreError> {
+        let writes = self.writes.borrow();
+        let Some(write) = writes.get(&value).filter(|write| write.unrefused == 0) else {
+            return Ok(());
+        };
+
+        let refusals: Vec<&str> = write.refusals.values().map(String::as_str).collect();
+        Err(StoreError::Invalid(format!(
+            "{}, although the write of that value was refused: {}. If such a write can take effect, remove its \
+             response from `refused`",
+            get.describe(),
+            refusals.join("; ")
+        )))
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let op = invocation.op;
+        let Some(template) = self.spec.template(op) else {
+            return Err(self.fail(format!("no request describes `{op}`")));
+        };
+        let placeholders = with_operation(self.placeholders[&invocation.node].clone(), op);
+        let (request, url) = match self.spec.request(template, op).build(&placeholders) {
+            Ok(built) => built,
+            Err(error) => return Err(self.fail(error.to_string())),
+        };
+        let Some(node) = self.find_node(&url) else {
+            return Err(self.fail(format!("the host of {url} is not a node")));
+        };
+
+        let body_text = match request.body().as_str() {
+            "" => String::new(),
+            body => format!(" with the body `{body}`"),
+        };
+        let exchange = self.send(invocation, node, request, &url).await?;
+        self.record_progress(op, Stage::Responded, || exchange.describe());
+        let description = format!("{}{body_text} {}", exchange.sent, exchange.returned);
+        invocation.exchange.set(Some(description));
+
+        let outcome = self.interpret(invocation, template, &placeholders, &exchange)?;
+        self.record_progress(op, Stage::Succeeded, String::new);
+        Ok(StoreResponse {
+            outcome,
+            responder: node,
+            term: 0,
+        })
+    }
+
+    /// Sends a request to `node` on a new connection, and records how far it gets.
+    async fn send(
+        &self,
+        invocation: &StoreInvocation,
+        node: HostId,
+        request: Request<String>,
+        url: &Uri,
+    ) -> Result<Exchange, StoreError> {
+        let op = invocation.op;
+        let sent = format!("{} {url}", request.method());
+
+        let port = url.port_u16().unwrap_or(80);
+        let mut connection = match http_connection::connect(&*self.hosts, invocation.client_host, node, port).await {
+            Ok(connection) => connection,
+            Err(error) => {
+                self.record_progress(op, Stage::Connecting, || format!("{sent} failed: {error}"));
+                return Err(invocation.fail(StoreError::Refused, error));
+            }
+        };
+
+        // Record the attempt as unanswered before it is sent, because a timeout drops this future. A write counts as
+        // possibly applied until a response refuses it.
+        invocation.is_sent.set(true);
+        self.record_write(op, |write| write.unrefused += 1);
+        self.record_progress(op, Stage::Sent, || {
+            format!("{sent} got no response within {:?}", invocation.timeout)
+        });
+        let error = match http_connection::send(&mut connection, request).await {
+            Ok(response) => return Ok(Exchange::new(sent, response)),
+            Err(error) => error,
+        };
+
+        // A response that is not valid HTTP is reported. Any other error leaves the outcome unknown.
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
+        if let Some(cause) = cause
+            && cause.is_parse()
+        {
+            return Err(malformed_response(invocation.node, op, cause));
+        }
+        self.record_progress(op, Stage::Sent, || format!("{sent} failed: {error}"));
+        Err(invocation.fail(StoreError::Indeterminate, error))
+    }
+
+    /// Returns the outcome that a response stands for.
+    fn interpret(
+        &self,
+        invocation: &StoreInvocation,
+        template: &RequestTemplate,
+        placeholders: &Placeholders,
+        exchange: &Exchange,
+    ) -> Result<Response, StoreError> {
+        let is_success = match self
+            .spec
+            .classify(template, invocation.op, &exchange.response, placeholders)
+        {
+            ResponseMeaning::Success => true,
+            ResponseMeaning::Absent | ResponseMeaning::Mismatch => false,
+            ResponseMeaning::Refused => return Err(self.record_refusal(invocation, exchange)),
+            ResponseMeaning::Unknown => {
+                return Err(invocation.fail(StoreError::Indeterminate, exchange.status_and_body()));
+            }
+        };
+
+        Ok(match invocation.op {
+            Op::Get { .. } if is_success => {
+                let pointer = template
+                    .value
+                    .as_ref()
+                    .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
+                Response::Value(self.read_value(exchange, pointer.as_deref())?)
+            }
+            Op::Get { .. } => Response::Value(None),
+            Op::Cas { .. } if is_success => Response::Swapped,
+            Op::Cas { .. } => Response::Unmatched,
+            Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        })
+    }
+
+    /// Records that a request was refused, and returns its error, which is a redirection if the response names a node.
+    fn record_refusal(&self, invocation: &StoreInvocation, exchange: &Exchange) -> StoreError {
+        self.record_write(invocation.op, |write| {
+            write.unrefused -= 1;
+            write
+                .refusals
+                .entry(exchange.status_and_body())
+                .or_insert_with(|| exchange.describe());
+        });
+
+        let header = exchange.response.headers().get(LOCATION);
+        let location = header.and_then(|url| Uri::try_from(url.as_bytes()).ok());
+        let leader = location.and_then(|url| self.find_node(&url));
+        let error = leader.map_or(StoreError::Refused, StoreError::Redirected);
+        invocation.fail(error, exchange.status_and_body())
+    }
+}
+
+/// Parses the value in the body of a successful get. It may be a JSON number or string. Nothing, `null` and the empty
+/// string mean that the key is absent.
+fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, ValueError> {
+    if body.trim().is_empty() {
+        return Ok(None);
+    }
+    let json: Json = serde_json::from_str(body).map_err(|_| ValueError::Invalid)?;
+    if json.is_object() && pointer.is_none() {
+        return Err(ValueError::NeedsPointer);
+    }
+
+    // The empty pointer selects the whole document.
+    let Some(field) = json.pointer(pointer.unwrap_or_default()) else {
+        return match json {
+            Json::Null => Ok(None),
+            Json::Object(_) | Json::Array(_) => Err(ValueError::MissingField),
+            _ => Err(ValueError::Invalid),
+        };
+    };
+    parse_field(field)
+}
+
+/// Parses the JSON number or string that holds a value. `null` and the empty string mean that the key is absent.
+fn parse_field(field: &Json) -> Result<Option<Value>, ValueError> {
+    let parsed = match field {
+        Json::Null => return Ok(None),
+        Json::String(text) if text.is_empty() => return Ok(None),
+        Json::String(text) => parse_written_value(text.as_bytes()),
+        other => other.as_u64(),
+    };
+    match parsed {
+        Some(value) => Ok(Some(value)),
+        None => Err(ValueError::Invalid),
+    }
+}
+
+impl StoreClient for HttpClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    /// A node is ready once it responds, even with a refusal, because a follower need not serve reads.
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(async move {
+            let read = StoreInvocation::new(0, node, node, Op::Get { key: Key(0) }, Duration::ZERO);
+            let _ = self.execute(&read).await;
+            if read.is_sent.get() {
+                Ok(NodeStatus::READY)
+            } else {
+                Err(io::ErrorKind::ConnectionRefused.into())
+            }
+        })
+    }
+
+    fn supports(&self, op: Op) -> bool {
+        self.spec.template(op).is_some()
+    }
+
+    fn check_health(&self) -> Result<(), ClientFailure> {
+        match self.failure.get() {
+            Some(problem) => Err(ClientFailure::Protocol(problem.clone())),
+            None => Ok(()),
+        }
+    }
+
+    fn describe_unserved(&self) -> Option<String> {
+        let gets = self.get_progress.borrow().describe_failure("get");
+        gets.or_else(|| self.put_progress.borrow().describe_failure("put"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_is_a_number_or_a_string_in_the_body_or_at_the_pointer() {
+        for (body, pointer, expected) in [
+            ("7\n", None, Ok(Some(7))),
+            ("\"7\"", None, Ok(Some(7))),
+            ("", None, Ok(None)),
+            ("null", None, Ok(None)),
+            (r#"{"kv": {"value": "7"}}"#, Some("/kv/value"), Ok(Some(7))),
+            (r#"{"k1": ""}"#, Some("/k1"), Ok(None)),
+            ("{}", Some("/value"), Err(ValueError::MissingField)),
+            (r#"{"value": 7}"#, None, Err(ValueError::NeedsPointer)),
+            ("7", Some("/value"), Err(ValueError::Invalid)),
+            ("7\0\0", None, Err(ValueError::Invalid)),
+            ("-7", None, Err(ValueError::Invalid)),
+            (r#"{"value": "x"}"#, Some("/value"), Err(ValueError::Invalid)),
+        ] {
+            assert_eq!(parse_value(body, pointer), expected, "{body}");
+        }
+    }
+}

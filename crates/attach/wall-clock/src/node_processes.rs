@@ -1,0 +1,202 @@
+//! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults.
+
+use super::data_mount::{DATA_ROOT, spawn_with_data_at};
+use super::network_namespaces::NetworkNamespaces;
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use schism_linux::{describe_exit, error_line};
+use schism_service::ExpandedProgram;
+use schism_trace::HostId;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Instant;
+
+/// The failure of one of a node's processes.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeProcessError {
+    /// The executable was not found. The message is the program's own, which can say how to install it.
+    #[error("{message}")]
+    NotInstalled { message: String },
+    #[error("cannot start `{program}` on {host}: {error}")]
+    CannotStart {
+        program: String,
+        host: HostId,
+        error: io::Error,
+    },
+    #[error("{}", describe_exit(.program, *.status, .output))]
+    Exited {
+        program: String,
+        status: ExitStatus,
+        output: String,
+    },
+}
+
+/// A process that leads its own process group.
+struct RunningProcess {
+    spec_index: usize,
+    child: Child,
+}
+
+/// A process that has yet to be started.
+struct WaitingProcess {
+    spec_index: usize,
+    starts_at: Instant,
+}
+
+/// The processes of one node.
+pub(crate) struct NodeProcesses {
+    host: HostId,
+    data_dir: PathBuf,
+    specs: Vec<ExpandedProgram>,
+    running: Vec<RunningProcess>,
+    waiting: Vec<WaitingProcess>,
+}
+
+impl NodeProcesses {
+    /// Creates a node without starting its processes.
+    ///
+    /// # Errors
+    /// Returns an error if the node's files cannot be written.
+    pub(crate) fn new(host: HostId, specs: Vec<ExpandedProgram>) -> io::Result<NodeProcesses> {
+        let data_dir = PathBuf::from(data_dir(host));
+        fs::create_dir_all(&data_dir)?;
+        for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
+            fs::write(data_dir.join(name), text)?;
+        }
+
+        Ok(NodeProcesses {
+            host,
+            data_dir,
+            specs,
+            running: Vec::new(),
+            waiting: Vec::new(),
+        })
+    }
+
+    /// Schedules all processes to start. [`Self::poll`] starts each one when it is due.
+    pub(crate) fn start(&mut self) {
+        let now = Instant::now();
+        self.waiting = self
+            .specs
+            .iter()
+            .enumerate()
+            .map(|(spec_index, spec)| WaitingProcess {
+                spec_index,
+                starts_at: now + spec.delay,
+            })
+            .collect();
+    }
+
+    /// Starts the processes that are due and checks the running ones.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or has exited. In the latter case, the error includes the
+    /// process's last output.
+    pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<(), NodeProcessError> {
+        let now = Instant::now();
+        let due: Vec<_> = self
+            .waiting
+            .extract_if(.., |process| process.starts_at <= now)
+            .collect();
+        for WaitingProcess { spec_index, .. } in due {
+            let child = self.start_process(spec_index, networks)?;
+            self.running.push(RunningProcess { spec_index, child });
+        }
+
+        for process in &mut self.running {
+            if let Ok(Some(status)) = process.child.try_wait() {
+                return Err(NodeProcessError::Exited {
+                    program: self.specs[process.spec_index].command[0].clone(),
+                    status,
+                    output: read_lossy(&log_path(&self.data_dir, process.spec_index)),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn start_process(&mut self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {
+        // Taking the arguments leaves none for a restart.
+        let first_start_args = std::mem::take(&mut self.specs[spec_index].first_start_args);
+        let mut spec = self.specs[spec_index].clone();
+        spec.command.extend(first_start_args);
+
+        let to_error = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotFound => NodeProcessError::NotInstalled {
+                message: spec.missing_message.clone(),
+            },
+            _ => NodeProcessError::CannotStart {
+                program: spec.command[0].clone(),
+                host: self.host,
+                error,
+            },
+        };
+
+        let output = File::create(log_path(&self.data_dir, spec_index)).map_err(to_error)?;
+        let spawned = networks.run_in_namespace(self.host, || spawn(&spec, &self.data_dir, output));
+        spawned.flatten().map_err(to_error)
+    }
+
+    /// Describes, in one line, why the node does not respond: its last error or output.
+    pub(crate) fn describe_failure(&self) -> String {
+        let output = read_lossy(&log_path(&self.data_dir, 0));
+        format!(
+            "`{}` on {} is running but not ready: {}",
+            self.specs.first().map_or("nothing", |spec| &spec.command[0]),
+            self.host,
+            error_line(&output).unwrap_or("no output")
+        )
+    }
+
+    /// Kills all processes with `SIGKILL`. Data that they have written is preserved.
+    pub(crate) fn kill(&mut self) {
+        self.waiting.clear();
+        self.signal(Signal::SIGKILL);
+        for RunningProcess { mut child, .. } in self.running.drain(..) {
+            // This fails only if the process has already been reaped.
+            let _ = child.wait();
+        }
+    }
+
+    /// Sends a signal to all processes.
+    pub(crate) fn signal(&self, signal: Signal) {
+        for RunningProcess { child, .. } in &self.running {
+            // Ignore groups that have already exited.
+            let _ = killpg(Pid::from_raw(child.id() as i32), signal);
+        }
+    }
+}
+
+/// Returns the data directory of `node`.
+pub(crate) fn data_dir(node: HostId) -> String {
+    format!("{DATA_ROOT}/{node}")
+}
+
+/// Returns the path of a process's log file, which is outside the data directory.
+fn log_path(dir: &Path, index: usize) -> PathBuf {
+    dir.with_extension(format!("output-{index}.log"))
+}
+
+pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
+    use std::os::unix::process::CommandExt;
+
+    let mut command = Command::new(&spec.command[0]);
+    command
+        .args(&spec.command[1..])
+        .envs(&spec.env)
+        .current_dir(dir)
+        .process_group(0);
+    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
+
+    match &spec.data_dir {
+        Some(path) => spawn_with_data_at(&mut command, dir, Path::new(path)),
+        None => command.spawn(),
+    }
+}
+
+/// Returns the text of a file, or an empty string if it cannot be read.
+pub(crate) fn read_lossy(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+}
