@@ -10,7 +10,7 @@
 //! * [`raft`]: the store on openraft. [`raft::client_requests`] has its read and write paths.
 //! * [`storage`]: how a node keeps its log and its state on a simulated disk.
 //!
-//! Many items are public only so that `crates/engines` can replace one part of a store with an injected bug.
+//! Many items are public only so that `crates/teach/designs` can replace one part of a store with an injected bug.
 //!
 //! A node reaches the network, the clock and the disk only through its [`Host`](schism_sim::host::Host).
 //! [`schism_run`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.

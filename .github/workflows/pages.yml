@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal --target wasm32-wasip1 && rustup default stable
-      - run: crates/classroom/src/playground/build playground
+      - run: crates/teach/lessons/src/playground/build playground
       - uses: actions/upload-pages-artifact@v4
         with:
           path: playground

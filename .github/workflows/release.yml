@@ -43,7 +43,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Build
-        run: crates/classroom/src/playground/build "$NAME"
+        run: crates/teach/lessons/src/playground/build "$NAME"
       - name: Archive
         run: tar -czf "$NAME.tar.gz" "$NAME"
       - uses: actions/upload-artifact@v4

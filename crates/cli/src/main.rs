@@ -26,7 +26,7 @@ enum Command {
     #[command(after_help = example("doctor real"))]
     Doctor(doctor::DoctorArgs),
     #[command(flatten)]
-    Classroom(schism_classroom::cli::ClassroomCommand),
+    Classroom(schism_lessons::cli::ClassroomCommand),
     #[command(flatten)]
     Course(schism_course::CourseCommand),
     #[cfg(target_os = "linux")]
@@ -64,7 +64,7 @@ fn main() -> ExitCode {
 }
 
 fn register_systems() {
-    schism_engines::register_systems();
+    schism_designs::register_systems();
     schism_node_protocol::register_program_systems();
     schism_system_file::register_systems();
 }

@@ -20,7 +20,7 @@ fn raft() -> System {
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]
 #[ignore = "run as a subprocess by the other tests"]
 fn raft_rs() -> System {
-    schism_engines::RAFT_RS
+    schism_designs::RAFT_RS
 }
 
 #[schism::test(scenario = "tests/scenarios/few-faults.toml", isolation = "thread")]

@@ -108,7 +108,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
 fn system(name: &str) -> impl Fn(&RunSettings) -> RunTarget {
     static REGISTRATION: Once = Once::new();
     REGISTRATION.call_once(|| {
-        schism_engines::register_systems();
+        schism_designs::register_systems();
         schism_node_protocol::register_program_systems();
         schism_system_file::register_systems();
     });

@@ -87,7 +87,7 @@ fn exit_code_reflects_result() {
 
 #[test]
 fn scenario_expectations_name_known_systems() {
-    schism_engines::register_systems();
+    schism_designs::register_systems();
     for (name, text) in schism_scenario::built_in_sources() {
         schism_scenario::RunInput::parse(name, text, Some(&schism_run::System::names())).unwrap();
     }

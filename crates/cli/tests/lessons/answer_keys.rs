@@ -2,11 +2,11 @@
 
 use crate::runs::{run_lesson, selected_lessons};
 use crate::test_dir::assert_contains;
-use schism_classroom::lessons::LessonFile;
-use schism_classroom::lessons::choice_simulation::simulate_choice;
-use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
-use schism_classroom::lessons::lesson_text::grade_answers;
-use schism_classroom::lessons::question::{AnswerChoice, Question, find_choice_letter};
+use schism_lessons::lessons::LessonFile;
+use schism_lessons::lessons::choice_simulation::simulate_choice;
+use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
+use schism_lessons::lessons::lesson_text::grade_answers;
+use schism_lessons::lessons::question::{AnswerChoice, Question, find_choice_letter};
 use schism_trace::rng::seed_range::SeedRange;
 
 /// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag

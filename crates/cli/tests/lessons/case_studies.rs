@@ -2,8 +2,8 @@
 
 use super::test_dir::{TestDir, assert_contains, assert_mentions, assert_omits};
 use crate::exit;
-use schism_classroom::lessons::case_study::find_case;
-use schism_classroom::lessons::question::find_choice_letter;
+use schism_lessons::lessons::case_study::find_case;
+use schism_lessons::lessons::question::find_choice_letter;
 use serde_json::json;
 
 #[test]

@@ -2,9 +2,9 @@
 
 use crate::test_dir::{CommandOutput, TestDir};
 use rayon::prelude::*;
-use schism_classroom::lessons::case_study::all_cases;
-use schism_classroom::lessons::question::find_choice_letter;
-use schism_classroom::lessons::{LessonFile, builtin_lessons};
+use schism_lessons::lessons::case_study::all_cases;
+use schism_lessons::lessons::question::find_choice_letter;
+use schism_lessons::lessons::{LessonFile, builtin_lessons};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -2,7 +2,7 @@
 
 use crate::exit;
 use crate::test_dir::{TestDir, assert_contains, assert_omits};
-use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
+use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 
 #[test]
 fn edited_split_brain_lesson_describes_its_own_runs() {
@@ -90,7 +90,7 @@ fn scenario_is_rejected_as_a_lesson() {
 #[test]
 fn edited_lesson_names_the_slides_that_it_leaves_out() {
     let dir = TestDir::new();
-    let text = include_str!("../../../classroom/lessons/raft-figure-8.toml");
+    let text = include_str!("../../../teach/lessons/lessons/raft-figure-8.toml");
     dir.write(
         "mine.toml",
         &text.replace("current_term_copies = 3", "current_term_copies = 2"),

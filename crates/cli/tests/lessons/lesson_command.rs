@@ -3,7 +3,7 @@
 use crate::exit;
 use crate::runs::{run_lesson, selected_lessons};
 use crate::test_dir::{TestDir, assert_contains, assert_omits};
-use schism_classroom::lessons::{LessonFile, VariantComparison};
+use schism_lessons::lessons::{LessonFile, VariantComparison};
 use std::process::Command;
 
 /// Asserts that the command, given answers, reports the digest of `comparison`.

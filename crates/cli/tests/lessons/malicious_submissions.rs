@@ -48,7 +48,7 @@ fn html_does_not_overwrite_a_submission_or_lesson() {
     dir.write("ada.json", "{}");
     dir.write(
         "mine.toml",
-        include_str!("../../../classroom/lessons/pool-exhaustion.toml"),
+        include_str!("../../../teach/lessons/lessons/pool-exhaustion.toml"),
     );
 
     dir.assert_overwrite_is_refused("lesson grade . --html ada.json");

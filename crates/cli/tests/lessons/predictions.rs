@@ -1,11 +1,11 @@
 //! Tests that the predictions hold for every seed, and fail when a parameter is changed.
 
 use crate::runs::{RAFT_LESSONS, failed_claims, run_lesson, selected_lessons};
-use schism_classroom::lessons::lesson_registry::{BuiltinLesson, LESSONS};
-use schism_classroom::lessons::lesson_text::grade_answers;
-use schism_classroom::lessons::predictions::{DecidingClaim, check_predictions};
-use schism_classroom::lessons::{LessonFile, LessonVariant, VariantComparison, compare_variants, find_lesson};
-use schism_classroom::report::evidence_chart::EvidenceChart;
+use schism_lessons::lessons::lesson_registry::{BuiltinLesson, LESSONS};
+use schism_lessons::lessons::lesson_text::grade_answers;
+use schism_lessons::lessons::predictions::{DecidingClaim, check_predictions};
+use schism_lessons::lessons::{LessonFile, LessonVariant, VariantComparison, compare_variants, find_lesson};
+use schism_lessons::report::evidence_chart::EvidenceChart;
 use schism_trace::rng::seed_range::SeedRange;
 
 /// Returns `true` if `answer` is graded as correct for the question at `index`, when the others are left blank.

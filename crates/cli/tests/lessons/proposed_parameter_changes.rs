@@ -2,8 +2,8 @@
 //! written and that they affect the results.
 
 use super::runs::{failed_claims, run_lesson, selected_lessons};
-use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
-use schism_classroom::lessons::{LessonFile, VariantComparison, builtin_lessons};
+use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
+use schism_lessons::lessons::{LessonFile, VariantComparison, builtin_lessons};
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! Tests that the span kinds agree with what the lessons measure independently.
 
 use crate::runs::run_lesson;
-use schism_classroom::lessons::{VariantRun, compare_variants, find_lesson};
+use schism_lessons::lessons::{VariantRun, compare_variants, find_lesson};
 use schism_run::metrics::request_spans::{RequestTimeline, SpanKind};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;

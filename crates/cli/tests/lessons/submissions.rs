@@ -2,9 +2,9 @@
 
 use crate::exit;
 use crate::test_dir::{TestDir, assert_contains};
-use schism_classroom::lessons::find_lesson;
-use schism_classroom::lessons::lesson_text::student_seed;
-use schism_classroom::lessons::question::{Question, find_choice_letter};
+use schism_lessons::lessons::find_lesson;
+use schism_lessons::lessons::lesson_text::student_seed;
+use schism_lessons::lessons::question::{Question, find_choice_letter};
 
 /// The kind of choice with which a student answers every multiple-choice question.
 #[derive(Clone, Copy, PartialEq)]

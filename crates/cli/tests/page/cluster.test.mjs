@@ -15,10 +15,10 @@ import {
 } from "#viewer/playback_speed.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { buildTour } from "#viewer/tour.mjs";
-import { availableActions, crashLeaderAction } from "../../../playground/page/fault_actions.mjs";
-import { isLessonHash } from "../../../playground/page/lesson_url.mjs";
-import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../playground/page/run_config.mjs";
-import { decodeShareLink, encodeShareLink } from "../../../playground/page/share_link.mjs";
+import { availableActions, crashLeaderAction } from "../../../teach/playground/page/fault_actions.mjs";
+import { isLessonHash } from "../../../teach/playground/page/lesson_url.mjs";
+import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../teach/playground/page/run_config.mjs";
+import { decodeShareLink, encodeShareLink } from "../../../teach/playground/page/share_link.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 import { stub } from "./stub.mjs";
 

@@ -5,7 +5,7 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { newOwnerMark } from "../../../playground/page/class/sale_results.mjs";
+import { newOwnerMark } from "../../../teach/playground/page/class/sale_results.mjs";
 import { accessibilityViolations, launchBrowser, schismBinary, servePlayground, visit, waitUntil } from "./browser.mjs";
 
 const PHONES = 4;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
-import { encodeShareLink } from "../../../playground/page/share_link.mjs";
+import { encodeShareLink } from "../../../teach/playground/page/share_link.mjs";
 import { servePlayground, setUpPlayground, testWithEngine, visit, waitUntil } from "./browser.mjs";
 import { pagesDir } from "./pages.mjs";
 

@@ -14,7 +14,7 @@ import {
   toCaseHash,
   toLessonHash,
   valueToSlider,
-} from "../../../playground/page/lesson_url.mjs";
+} from "../../../teach/playground/page/lesson_url.mjs";
 import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 import { answerQuestions, NEXT_BUTTON, readResults, skipIntroduction } from "./lesson_steps.mjs";
 

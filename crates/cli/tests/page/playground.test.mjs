@@ -6,7 +6,7 @@ import http from "node:http";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
-import { formatShortSeconds } from "../../../playground/page/run_config.mjs";
+import { formatShortSeconds } from "../../../teach/playground/page/run_config.mjs";
 import {
   accessibilityViolations,
   schismBinary,

@@ -1,7 +1,7 @@
 // Tests of the playground's run configuration and its edits. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { raftActions } from "../../../playground/page/raft_actions.mjs";
+import { raftActions } from "../../../teach/playground/page/raft_actions.mjs";
 import {
   activeFaultsAt,
   buildRunRequest,
@@ -18,7 +18,7 @@ import {
   withoutFault,
   withPurchase,
   withSite,
-} from "../../../playground/page/run_config.mjs";
+} from "../../../teach/playground/page/run_config.mjs";
 import { readJsonLines } from "./pages.mjs";
 import { stub } from "./stub.mjs";
 

@@ -17,14 +17,14 @@ fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
 #[test]
 fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
     for scenario in ["split-brain", "power-loss"] {
-        let outcome = run_scenario(scenario, schism_engines::RAFT_RS, 3).outcome;
+        let outcome = run_scenario(scenario, schism_designs::RAFT_RS, 3).outcome;
         assert_passes(&outcome);
         assert!(outcome.acked > 0, "{scenario}");
         assert_eq!(outcome.converged, Some(true), "{scenario}");
     }
 
-    let first = run_scenario("failover", schism_engines::RAFT_RS, 5).outcome;
-    let second = run_scenario("failover", schism_engines::RAFT_RS, 5).outcome;
+    let first = run_scenario("failover", schism_designs::RAFT_RS, 5).outcome;
+    let second = run_scenario("failover", schism_designs::RAFT_RS, 5).outcome;
     assert_passes(&first);
     assert_eq!(first.digest, second.digest);
     assert!(first.acked > 0);
@@ -60,7 +60,7 @@ fn assert_raft_checks_apply(run: &CompletedRun) {
 
 #[test]
 fn raft_rs_records_every_event_needed_by_raft_checks() {
-    let run = run_scenario("chaos", schism_engines::RAFT_RS, 1);
+    let run = run_scenario("chaos", schism_designs::RAFT_RS, 1);
 
     assert_raft_checks_apply(&run);
     assert_has_event!(
@@ -93,7 +93,7 @@ fn openraft_records_every_event_needed_by_raft_checks() {
 /// With this seed, a leader that did not confirm its reads would serve a stale one.
 #[test]
 fn raft_rs_leader_with_a_slow_clock_serves_no_stale_read() {
-    let outcome = run_scenario("clock-drift", schism_engines::RAFT_RS, 0).outcome;
+    let outcome = run_scenario("clock-drift", schism_designs::RAFT_RS, 0).outcome;
     assert_eq!(outcome.failed_checks(), []);
 }
 
@@ -102,7 +102,7 @@ fn raft_paper_passes_under_faults_and_votes_once_per_term() {
     const NO_CANDIDATE: HostId = HostId::WORLD;
 
     let seed = 3;
-    let run = run_scenario("power-loss", schism_engines::RAFT_PAPER, seed);
+    let run = run_scenario("power-loss", schism_designs::RAFT_PAPER, seed);
     assert_passes(&run.outcome);
 
     let mut votes = BTreeMap::new();
@@ -139,7 +139,7 @@ fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
     let describing_options = RunOptions::default().with_message_descriptions(true);
     let seed = 0;
 
-    for system in [RAFT, schism_engines::RAFT_RS, schism_engines::RAFT_PAPER] {
+    for system in [RAFT, schism_designs::RAFT_RS, schism_designs::RAFT_PAPER] {
         let plain = run(&scenario, system, seed, &plain_options).unwrap();
         let described = run(&scenario, system, seed, &describing_options).unwrap();
         assert!(plain.trace.message_fields.is_empty());
@@ -180,7 +180,7 @@ fn transfer_to(target: &str) -> String {
 
 #[test]
 fn leadership_transfer_changes_the_leader() {
-    for system in [RAFT, schism_engines::RAFT_RS, schism_engines::RAFT_PAPER] {
+    for system in [RAFT, schism_designs::RAFT_RS, schism_designs::RAFT_PAPER] {
         let outcome = run_with_faults(system, &transfer_to("@follower")).outcome;
         assert_passes(&outcome);
         assert_eq!(outcome.leader_changes, 1, "{system}");
@@ -189,7 +189,7 @@ fn leadership_transfer_changes_the_leader() {
 
 #[test]
 fn election_timeout_starts_an_election() {
-    for system in [RAFT, schism_engines::RAFT_RS, schism_engines::RAFT_PAPER] {
+    for system in [RAFT, schism_designs::RAFT_RS, schism_designs::RAFT_PAPER] {
         let run = run_with_faults(system, TIMEOUT_AT_N2);
         assert_passes(&run.outcome);
 
@@ -212,25 +212,25 @@ fn ineffective_election_faults_are_reported() {
     };
 
     assert_inconclusive(RAFT, &transfer_to("@leader"), "it is already the leader");
-    assert_inconclusive(schism_engines::LEASE, &transfer_to("n2"), "a way to request one");
-    assert_inconclusive(schism_engines::LEASE, TIMEOUT_AT_N2, "access to its election timer");
+    assert_inconclusive(schism_designs::LEASE, &transfer_to("n2"), "a way to request one");
+    assert_inconclusive(schism_designs::LEASE, TIMEOUT_AT_N2, "access to its election timer");
 
     let timeout_at_leader = r#"{ fault = "election_timeout", at_ms = 2000, target = "@leader" }"#;
     assert_inconclusive(
-        schism_engines::RAFT_PAPER,
+        schism_designs::RAFT_PAPER,
         timeout_at_leader,
         "a leader has no election timer",
     );
 
     let crash = r#"{ fault = "crash", target = "n2", at_ms = 1500, for_ms = 1000 }"#;
     let timeout_during_crash = format!("{TIMEOUT_AT_N2}, {crash}");
-    assert_inconclusive(schism_engines::RAFT_PAPER, &timeout_during_crash, "the node is down");
+    assert_inconclusive(schism_designs::RAFT_PAPER, &timeout_during_crash, "the node is down");
 }
 
 /// A node rejoins while the latest snapshot predates its membership, and no further entries are written.
 #[test]
 fn joining_raft_rs_node_receives_snapshot_that_includes_it() {
-    let run = run_scenario("every-fault", schism_engines::RAFT_RS, 111);
+    let run = run_scenario("every-fault", schism_designs::RAFT_RS, 111);
     assert_eq!(run.outcome.failed_checks(), []);
     assert_members_changed(&run);
 }
@@ -278,7 +278,7 @@ for_ms = 1500
 #[test]
 fn removed_node_does_not_redirect_to_removed_leader() {
     let scenario = Scenario::parse("removed.toml", REMOVED_MEMBERS_SCENARIO).unwrap();
-    let run = run_seed(&scenario, schism_engines::RAFT_RS, 6);
+    let run = run_seed(&scenario, schism_designs::RAFT_RS, 6);
 
     assert_eq!(run.outcome.failed_checks(), []);
     assert_members_changed(&run);

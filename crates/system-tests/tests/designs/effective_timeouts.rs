@@ -1,7 +1,7 @@
 //! Tests that openraft and raft-rs interpret the timeouts of a scenario alike.
 
 use crate::runs::{assert_passes, new_role, run_seed};
-use schism_engines::RAFT_RS;
+use schism_designs::RAFT_RS;
 use schism_kv::RAFT;
 use schism_run::{CompletedRun, System};
 use schism_scenario::{Scenario, load};

@@ -2,7 +2,7 @@
 
 use crate::runs::{assert_passes, run_seed};
 use schism_checks::{CheckName, Verdict};
-use schism_engines::injected_bugs::Bug;
+use schism_designs::injected_bugs::Bug;
 use schism_kv::RAFT;
 use schism_run::{RunOptions, execute, generate};
 use schism_scenario::{load, load_input};
@@ -67,7 +67,7 @@ fn names_only_own_code(description: &str) -> bool {
 /// destroyed committed entries, one of openraft's debug assertions can still be the first to notice.
 #[test]
 fn injected_bugs_do_not_panic_the_engine() {
-    schism_engines::register_systems();
+    schism_designs::register_systems();
     let scenario = load(SCENARIO).unwrap().prefer_fast();
 
     for (system, seed) in [

@@ -2,7 +2,7 @@
 
 use crate::runs::{assert_passes, run_seed};
 use schism_checks::CheckName;
-use schism_engines::RAFT_RS;
+use schism_designs::RAFT_RS;
 use schism_run::CompletedRun;
 use schism_scenario::{Scenario, load};
 use schism_sim::fault::kinds::Membership;

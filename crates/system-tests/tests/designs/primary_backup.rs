@@ -2,7 +2,7 @@
 
 use crate::runs::{assert_clean, new_role, run_cluster, use_short_nemesis};
 use schism_checks::CheckName;
-use schism_engines::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism_designs::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use schism_run::CompletedRun;
 use schism_run::systems::Deployment;
 use schism_scenario::{Scenario, load};

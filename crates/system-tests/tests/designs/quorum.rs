@@ -2,8 +2,8 @@
 
 use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_nemesis};
 use schism_checks::{CheckName, Verdict};
-use schism_engines::QUORUM;
-use schism_engines::quorum::{QuorumCluster, QuorumRules};
+use schism_designs::QUORUM;
+use schism_designs::quorum::{QuorumCluster, QuorumRules};
 use schism_run::systems::Deployment;
 use schism_run::{CompletedRun, RunOptions, UnmetRequirement, execute};
 use schism_scenario::{Scenario, load};

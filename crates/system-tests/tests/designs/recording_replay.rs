@@ -5,7 +5,7 @@ use schism_scenario::load_recording;
 
 #[test]
 fn recordings_replay_with_recorded_verdict() {
-    schism_engines::register_systems();
+    schism_designs::register_systems();
     for name in ["chaos-raft-amnesia-14-shrunk", "refused-after-append"] {
         let recording = load_recording(format!("tests/designs/recordings/{name}.toml")).unwrap();
         let system = recording.system.parse().unwrap();

@@ -1,8 +1,8 @@
 //! Tests of the playground's requests about case studies.
 
 use crate::requests::{error_message, send};
-use schism_classroom::lessons::case_study::{all_cases, find_case};
-use schism_classroom::lessons::question::find_choice_letter;
+use schism_lessons::lessons::case_study::{all_cases, find_case};
+use schism_lessons::lessons::question::find_choice_letter;
 use serde_json::{Value, json};
 
 #[test]

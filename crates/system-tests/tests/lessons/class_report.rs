@@ -1,8 +1,8 @@
 //! Tests of the page that summarizes a class's submissions.
 
-use schism_classroom::lessons::find_lesson;
-use schism_classroom::lessons::question::GradedAnswer;
-use schism_classroom::report::class_report::{GradedSubmission, render_class_report};
+use schism_lessons::lessons::find_lesson;
+use schism_lessons::lessons::question::GradedAnswer;
+use schism_lessons::report::class_report::{GradedSubmission, render_class_report};
 
 /// Returns a submission to `pool-exhaustion`, which has a numeric question and then one with choices. The answer to
 /// the second is the beginning of a choice's text.

@@ -1,11 +1,11 @@
 //! Tests that the texts of the lessons follow their parameters and measurements.
 
-use schism_classroom::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
-use schism_classroom::lessons::lesson_text::LessonText;
-use schism_classroom::lessons::model_trait::{VariantResults, VariantSetup};
-use schism_classroom::lessons::predictions::{Measurement, Prediction, check_predictions};
-use schism_classroom::lessons::text_template::{UNAVAILABLE, format_number};
-use schism_classroom::lessons::{LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
+use schism_lessons::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
+use schism_lessons::lessons::lesson_text::LessonText;
+use schism_lessons::lessons::model_trait::{VariantResults, VariantSetup};
+use schism_lessons::lessons::predictions::{Measurement, Prediction, check_predictions};
+use schism_lessons::lessons::text_template::{UNAVAILABLE, format_number};
+use schism_lessons::lessons::{LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
 
 /// Returns runs with the given measurement for each prediction, without simulating them.
 fn fake_runs(file: &LessonFile, measure: fn(&Prediction) -> f64) -> VariantComparison {

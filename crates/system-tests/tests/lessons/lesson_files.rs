@@ -1,7 +1,7 @@
 //! Tests that the built-in lesson files are valid, and of the errors in edited ones.
 
-use schism_classroom::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
-use schism_classroom::lessons::{LessonFile, find_lesson};
+use schism_lessons::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
+use schism_lessons::lessons::{LessonFile, find_lesson};
 
 fn error_after_edit(from: &str, to: &str) -> String {
     let text = find_builtin_lesson("retry-storm").unwrap().text;

@@ -1,7 +1,7 @@
 //! Tests of the page that shows a lesson's results.
 
-use schism_classroom::lessons::{compare_variants, find_lesson};
-use schism_classroom::report::lesson_html::render_lesson_report;
+use schism_lessons::lessons::{compare_variants, find_lesson};
+use schism_lessons::report::lesson_html::render_lesson_report;
 use schism_report::html_page::content_security_policy;
 
 fn render(title: &str) -> String {

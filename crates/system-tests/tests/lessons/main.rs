@@ -19,4 +19,4 @@ mod submissions;
 mod terminal_text;
 mod tls;
 
-use schism_classroom::playground::ENGINE;
+use schism_lessons::playground::ENGINE;

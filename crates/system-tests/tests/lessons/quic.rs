@@ -3,9 +3,9 @@
 use crate::shared_value::SharedValue;
 use bytes::{Buf, Bytes};
 use hyper::{Request, Response};
-use schism_classroom::lessons::quic::{bind_server, connect};
-use schism_classroom::lessons::simulation_helpers::{SimulationBuilder, Timing, host_id};
-use schism_classroom::lessons::tls;
+use schism_lessons::lessons::quic::{bind_server, connect};
+use schism_lessons::lessons::simulation_helpers::{SimulationBuilder, Timing, host_id};
+use schism_lessons::lessons::tls;
 use schism_sim::fault::kinds::Messages;
 use schism_sim::fault::schedule::{Fault, MessageChaos};
 use schism_sim::host::Host;

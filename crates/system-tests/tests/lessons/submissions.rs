@@ -1,7 +1,7 @@
 //! Tests of the file that a student submits.
 
-use schism_classroom::lessons::find_lesson;
-use schism_classroom::report::student_submission::Submission;
+use schism_lessons::lessons::find_lesson;
+use schism_lessons::report::student_submission::Submission;
 use schism_trace::digest;
 
 #[test]

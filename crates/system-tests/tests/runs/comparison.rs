@@ -173,7 +173,7 @@ fn availability_outside_its_bounds_is_reported() {
 #[test]
 fn tolerance_applies_to_systems_that_inherit_expectations() {
     // `raft-rs` inherits from `raft`, which is found only if the system is registered.
-    System::register([schism_engines::RAFT_RS]);
+    System::register([schism_designs::RAFT_RS]);
     let mut scenario = scenario();
     let mut outcome = RunOutcome {
         system: "raft-rs".into(),

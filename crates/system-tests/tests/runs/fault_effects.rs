@@ -2,7 +2,7 @@
 
 use crate::fixtures::replay;
 use schism_checks::Verdict;
-use schism_engines::PRIMARY_BACKUP_ASYNC;
+use schism_designs::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
 use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{CoveragePoint, Scenario, load};

@@ -1,7 +1,7 @@
 //! Tests that a run is inconclusive if the wrong node leads when its faults start.
 
 use schism_checks::Verdict;
-use schism_engines::QUORUM;
+use schism_designs::QUORUM;
 use schism_kv::RAFT;
 use schism_run::{RunOptions, System, run};
 use schism_scenario::Scenario;

@@ -2,7 +2,7 @@
 //! must replay without the trigger.
 
 use crate::fixtures::replay;
-use schism_engines::RAFT_RS;
+use schism_designs::RAFT_RS;
 use schism_kv::RAFT;
 use schism_report::compare::compare;
 use schism_run::generator::create_generator;

@@ -3,7 +3,7 @@
 use crate::fixtures::{SPLIT_BRAIN, failing_run, passing_run};
 use schism_commands::report::Report;
 use schism_commands::report::system_comparison::ComparisonReport;
-use schism_engines::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
+use schism_designs::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_report::compare::{SystemComparison, compare, compare_runs};
 use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
