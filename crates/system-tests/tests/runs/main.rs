@@ -1,5 +1,6 @@
 //! The tests of runs, verdicts and reports. Most run the stores of `schism-kv`.
 
+mod applied_entries;
 mod comparison;
 mod connected_majority;
 mod database_crash_recovery;
