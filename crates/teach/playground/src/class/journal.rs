@@ -2,6 +2,9 @@
 //!
 //! Lines are only appended. A last line without a line break was never acknowledged, and is discarded. Any other
 //! damage is an error, and leaves the file as it is.
+//!
+//! A class acknowledges nothing that is not in its journal, except moves in the game. The projector shows a step only
+//! after that acknowledgement, so no vote can follow its answer.
 
 use super::state::{ClassState, Record};
 use rand::random_range;
