@@ -7,7 +7,7 @@ use hickory_proto::rr::rdata::{A, NS};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use rand::RngExt;
 use schism_sim::host::{Host, SimStateAccess};
-pub(crate) use schism_sim::network::ip_address::{host_address, host_at_address};
+use schism_sim::network::ip_address::host_at_address;
 use schism_trace::HostId;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
@@ -171,6 +171,7 @@ impl IterativeResolver {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schism_sim::network::ip_address::host_address;
 
     #[test]
     fn responses_round_trip() {

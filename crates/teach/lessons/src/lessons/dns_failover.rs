@@ -6,7 +6,7 @@
 //! for more than t further seconds with probability r (TTL - t) / (1 + r TTL).
 
 use super::components::{self, RequestLog};
-use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
+use super::dns::{self, DnsResponse, IterativeResolver};
 use super::evidence_tables::{EvidenceTable, percentile, secs_or_nan};
 use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
@@ -22,6 +22,7 @@ use rand::RngExt;
 use schism_run::RunError;
 use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::ip_address::{host_address, host_at_address};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
 use serde::{Deserialize, Serialize};

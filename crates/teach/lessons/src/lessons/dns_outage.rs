@@ -6,7 +6,7 @@
 //! fails. To the operator of the authoritative server, the network outage looks like an attack.
 
 use super::components;
-use super::dns::{self, DnsResponse, host_address, query};
+use super::dns::{self, DnsResponse, query};
 use super::evidence_tables::{EvidenceTable, decimal_millis, mean};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
@@ -21,6 +21,7 @@ use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::fault::kinds::{Latency, Partition};
 use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::host::Host;
+use schism_sim::network::ip_address::host_address;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;

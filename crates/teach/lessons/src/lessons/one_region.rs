@@ -6,7 +6,7 @@
 //! is.
 
 use super::components::{self, RequestLog};
-use super::dns::{self, DnsResponse, host_address, host_at_address};
+use super::dns::{self, DnsResponse};
 use super::evidence_tables::{EvidenceTable, decimal_millis, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
@@ -18,6 +18,7 @@ use rand::RngExt;
 use schism_run::RunError;
 use schism_sim::fault::schedule::Fault;
 use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::network::ip_address::{host_address, host_at_address};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;
