@@ -8,11 +8,11 @@
 //! input, in the JSON lines format of `schism check`, and prints its verdict and its fastest time in seconds, such as
 //! `true 0.25`.
 
-use schism_trace::time::ScenarioTime;
 use schism_checks::history::ColumnarHistory;
 use schism_checks::history::columnar::{CompletionType, OperationRow, RegisterCall};
 use schism_checks::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
 use schism_checks::linearizability::{CheckOptions, check_columns};
+use schism_trace::time::ScenarioTime;
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;

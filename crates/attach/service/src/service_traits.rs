@@ -97,7 +97,7 @@ pub trait Service: SystemUnderTest + 'static {
 
 /// A sequential model, together with a mapping from scripted key-value operations to the model's operations.
 ///
-/// See [`models`](crate::models) for built-in implementations.
+/// The other types in `schism::model` include built-in implementations.
 pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug> + 'static {
     /// Maps a scripted operation to an operation of this model. Must be a pure function.
     ///

@@ -6,7 +6,7 @@ import tomllib
 import unittest
 from pathlib import Path
 
-SYSTEMS = Path(__file__).resolve().parents[3] / "sims/stores/systems"
+SYSTEMS = Path(__file__).resolve().parents[4] / "sims/stores/systems"
 
 # Replaces `api-request`. Each call prints and removes the first line of the file `responses`.
 SCRIPTED_API = "head -n 1 responses && sed -i 1d responses"

@@ -12,6 +12,8 @@
 //! * A [`Generator`] is a scenario that has been fitted to one system.
 //! * A [`RunSpec`] is one run. It does not say how it was generated, only which [`Requirements`] it must meet.
 //! * A [`Recording`] is a run that has been executed, with its result. [`shrink`](mod@shrink) minimizes one that fails.
+//!
+//! The crate embeds the scenarios and system files of `sims/`. [`load`] finds a scenario by its name or path.
 
 mod built_in;
 pub mod client_script;

@@ -1,6 +1,6 @@
 //! An in-memory file system that loses unsynced data on power loss. Linux only.
 //!
-//! * [`SimFile`](schism_disk::sim_file::SimFile) models the durability of file contents, and `sim_directory` models the durability of directory
+//! * [`SimFile`](crate::sim_file::SimFile) models the durability of file contents, and `sim_directory` that of directory
 //!   entries.
 //! * [`file_system`]: the file system operations.
 //! * [`sync_and_power_loss`]: syncs and power loss.

@@ -1,4 +1,4 @@
-//! Builds an HTML report by embedding runs in the viewer ([`schism_report::html_page`]).
+//! Builds an HTML report by embedding runs in the viewer ([`crate::html_page`]).
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
 

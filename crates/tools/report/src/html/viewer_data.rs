@@ -1,6 +1,6 @@
 //! The run data embedded in an HTML report: the full trace and history, with hashes replaced by small integers.
 //!
-//! The data is columnar JSON (see [`columns`](schism_report::columnar_encoding)), compressed with zlib and encoded as base64. A
+//! The data is columnar JSON (see [`columns`](crate::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
 use crate::columnar_encoding::{ColumnTable, HashInterner, delta_encode, split_variant};

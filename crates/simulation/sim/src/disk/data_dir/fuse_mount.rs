@@ -1,4 +1,4 @@
-//! A data directory backed by an in-memory file system (`schism_files`) that is mounted only for the current process.
+//! A data directory backed by an in-memory file system (`schism_disk::files`) that is mounted only for the current process.
 //!
 //! Each system call blocks the node's thread until the file system's server thread responds, so operations happen in
 //! the order in which the node issues them. The server thread is unaware of the simulation. Before each step of the
