@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
-//! Use the `schism-models` crate, which re-exports them and adds file formats and models.
+//! `schism-models` adds other data models, and the formats of history files.
 
 mod finding;
 pub mod history;

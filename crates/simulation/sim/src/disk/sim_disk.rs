@@ -1,6 +1,6 @@
 //! A node's simulated disk, exposed as a [`BlockDevice`].
 //!
-//! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
+//! The crash model comes from [`schism_disk`], whose simulated file system also uses it. A **process
 //! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
 //! were not durable. If torn writes are enabled, some sectors of those writes still reach the disk, including sectors
 //! of a write that was in progress. A torn write past the end of the device is an append under [`CrashModel::Posix`].
