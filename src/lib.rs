@@ -17,7 +17,8 @@
 //! A run is a pure function of a scenario, a system and a seed:
 //!
 //! ```
-//! use schism_run::{RunOptions, Verdict, run};
+//! use schism_checks::Verdict;
+//! use schism_run::{RunOptions, run};
 //!
 //! let scenario = schism_scenario::load("split-brain")?;
 //! let verdict = |system| run(&scenario, system, 7, &RunOptions::default()).map(|run| run.outcome.verdict);
