@@ -201,3 +201,17 @@ fn terminal_escapes_are_not_printed() {
     let error = error_after_replacing("name = \"east\"\n", "name = \"e\\u001b]0;st\"\n # \u{1b}[2J\n");
     assert!(!error.contains('\u{1b}'), "{error:?}");
 }
+
+#[test]
+fn help_for_an_unknown_system_names_each_other_system_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("scenario.toml");
+    let text = include_str!("../../../../sims/split-brain.toml").replace("[expect.raft]", "[expect.omnipaxos]");
+    std::fs::write(&path, text).unwrap();
+
+    let error = schism_scenario::load_input(path.to_str().unwrap(), Some(&["raft", "dual-primary"])).unwrap_err();
+
+    assert_eq!(error.problem, "unknown system `omnipaxos`");
+    let help = error.help.unwrap();
+    assert_eq!(help.matches("dual-primary").count(), 1, "{help}");
+}

@@ -130,7 +130,11 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
         .flat_map(|scenario| scenario.settings.expect.into_keys())
         .collect();
     let mut allowed = systems.to_vec();
-    allowed.extend(built_in_systems.iter().map(String::as_str));
+    for system in &built_in_systems {
+        if !allowed.contains(&system.as_str()) {
+            allowed.push(system);
+        }
+    }
     RunInput::parse(name_or_path, &text, Some(&allowed))
 }
 
