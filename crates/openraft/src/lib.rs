@@ -7,7 +7,7 @@
 //!
 //! ```test_harness
 //! # #![cfg(all(target_os = "linux", target_env = "gnu"))]
-//! # #[path = "../../system-tests/tests/applications/store.rs"]
+//! # #[path = "../tests/applications/store.rs"]
 //! # mod store;
 //! # use store::{Put, Store, TypeConfig};
 //! # fn open_store(disk: &Disk) -> std::io::Result<Store> {
