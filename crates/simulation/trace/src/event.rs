@@ -239,8 +239,9 @@ pub struct EventId {
 }
 
 /// The kind and payload of a trace event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum EventKind {
     /// The host sent a message.
     Send {
@@ -625,4 +626,13 @@ pub enum EventKind {
     VotersChanged,
     /// The node rewrote its journal without the obsolete records.
     JournalCompacted,
+}
+
+// For the other crates of the workspace.
+#[doc(hidden)]
+impl EventKind {
+    /// Returns the name under which the variant is serialized, such as `fault_start`.
+    pub fn name(&self) -> &'static str {
+        self.into()
+    }
 }

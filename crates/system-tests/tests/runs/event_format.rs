@@ -1,6 +1,5 @@
 //! Tests of the text format of trace events.
 
-use schism_report::columnar_encoding::split_variant;
 use schism_report::event_format::*;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::time::ScenarioTime;
@@ -198,7 +197,7 @@ fn event_descriptions_have_no_unresolved_fields() {
         for event in &trace.events {
             let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");
-            kinds.insert(split_variant(&event.kind).0);
+            kinds.insert(event.kind.name());
         }
     }
 

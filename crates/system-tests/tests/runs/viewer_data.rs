@@ -5,9 +5,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::ZlibDecoder;
 use schism_checks::history::Operation;
-use schism_report::columnar_encoding::split_variant;
 use schism_report::event_templates::event_template;
-use schism_report::html::viewer_data::{encode_runs, runs_to_json};
+use schism_report::html::viewer_data::encode_runs;
 use schism_trace::kv::Response;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind};
@@ -71,9 +70,8 @@ fn assert_hosts_and_kinds_are_embedded(embedded: &Value, events: &[Event]) {
         let kind = &embedded["kinds"][kind_index];
         assert_eq!(kind["template"], event_template(&event.kind));
 
-        let (name, _fields) = split_variant(&event.kind);
         let embedded_name = kind["name"].as_str().unwrap();
-        assert_eq!(embedded_name, name);
+        assert_eq!(embedded_name, event.kind.name());
         *counts.entry(embedded_name).or_default() += 1;
     }
 
@@ -95,7 +93,8 @@ fn assert_acknowledged_keys_are_embedded(embedded: &Value, events: &[Event]) {
 fn unfinished_operation_has_no_end_time() {
     let mut runs = [fixtures::passing_run()];
     runs[0].history.operations[1].end = ScenarioTime::NEVER;
-    let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
+    let data = decode(&encode_runs(&runs, None));
+    let ends = delta_decode(&data["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
 
     assert_eq!(ends[0], Some(runs[0].history.operations[0].end.as_nanos() as i64));
     assert_eq!(ends[1], None);

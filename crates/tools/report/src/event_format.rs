@@ -1,6 +1,5 @@
 //! Text formatting and comparison of trace events.
 
-use super::columnar_encoding::split_variant;
 use super::event_templates::{TemplateSegment, event_template, parse_template};
 use schism_checks::format_seconds;
 use schism_trace::kv::{Key, RequestId};
@@ -34,10 +33,12 @@ type NameRequest<'a> = dyn Fn(RequestId, Option<Key>) -> String + 'a;
 
 /// Like [`describe_event`], but names requests with `name_request`.
 pub fn describe_event_with(trace: &Trace, event: &Event, name_request: &NameRequest) -> String {
-    let (_, fields) = split_variant(&event.kind);
+    // A variant with fields is serialized as `{"send": {..}}`.
+    let variant = serde_json::json!(event.kind);
+    let fields = &variant[event.kind.name()];
     let segments = parse_template(event_template(&event.kind));
     segments
-        .map(|segment| format_segment(segment, &fields, trace, name_request))
+        .map(|segment| format_segment(segment, fields, trace, name_request))
         .collect()
 }
 

@@ -8,7 +8,7 @@
 //!   under one schedule.
 //! * Terminals: [`terminal_style`], [`text`] and [`text_table`]. [`command_name`] and [`shell_quote`] write the commands
 //!   that a report suggests, and [`split_command`] reads one.
-//! * Pages: [`html`] collects the data, [`columnar_encoding`] and [`request_span_encoding`] encode it, and [`html_page`]
+//! * Pages: [`html`] collects the data, `columnar_encoding` and [`request_span_encoding`] encode it, and [`html_page`]
 //!   embeds it with the viewer (`pages/viewer/`). [`slides`] presents runs (`pages/slides/`).
 //! * Files: [`json_lines`], [`recording_file`] and [`atomic_file`].
 //!
@@ -16,7 +16,7 @@
 
 pub mod atomic_file;
 pub mod availability;
-pub mod columnar_encoding;
+mod columnar_encoding;
 pub mod compare;
 pub mod event_format;
 pub mod event_log;

@@ -8,7 +8,7 @@ use super::lesson_view::LessonRunsView;
 use super::terminal_text::{format_details, split_paragraphs};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_playground::charts;
-use schism_report::html::viewer_data::compress_to_base64;
+use schism_report::html::viewer_data::to_compressed_json;
 use schism_report::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
 
 const HTML: &str = include_str!("lesson_report.html");
@@ -28,8 +28,7 @@ const PAGE_MODULES: [(&str, &str); 3] = [
 /// Panics if `comparison` contains a variant that the lesson does not have.
 pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantComparison, command: &str) -> String {
     let view = LessonRunsView::new(lesson_file, comparison);
-    let json = serde_json::to_string(&view).expect("the runs serialize to JSON");
-    let data = compress_to_base64(&json);
+    let data = to_compressed_json(&view);
 
     let scripts = render_scripts();
     let style = CSS.concat();

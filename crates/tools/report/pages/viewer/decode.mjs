@@ -1,4 +1,4 @@
-// Decodes the data embedded in the page, in the format written by viewer_data.rs and columnar_encoding.rs. Decoded times
+// Decodes the data embedded in the page, in the format written by viewer_data.rs and columnar_encoding/. Decoded times
 // are in milliseconds.
 
 /** @import { Cell, EncodedColumn, EncodedEvents, EncodedTable } from "#viewer/types/data.d.ts" */

@@ -2,6 +2,8 @@
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
 
+mod event_data;
+mod operation_data;
 mod summary_cards;
 pub mod viewer_data;
 
@@ -10,6 +12,9 @@ use schism_run::CompletedRun;
 
 /// Renders an HTML report that shows runs of the same schedule side by side. `command` is the command that reproduces
 /// them.
+///
+/// # Panics
+/// Panics if `runs` is empty.
 pub fn render_html_report(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
     let data = viewer_data::encode_runs(runs, comparison);
     render_html_report_with_data(runs, comparison, command, &data)

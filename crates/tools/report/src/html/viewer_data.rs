@@ -1,122 +1,182 @@
 //! The run data embedded in an HTML report: the full trace and history, with hashes replaced by small integers.
 //!
-//! The data is columnar JSON (see [`columns`](crate::columnar_encoding)), compressed with zlib and encoded as base64. A
-//! new kind of event needs only an [`event_template`], which is embedded with it.
+//! The data is JSON, compressed with zlib and encoded as base64. `pages/viewer/types/data.d.ts` declares it for the
+//! viewer. A long run has millions of events, so the JSON goes straight into the compressor, and each large part is
+//! built only when it is written.
 
-use crate::columnar_encoding::{ColumnTable, HashInterner, delta_encode, split_variant};
+use super::event_data::EventData;
+use super::operation_data::encode_operations;
 use crate::compare::{OperationDifference, SystemComparison, unmet_expectations};
-use crate::event_templates::event_template;
+use crate::event_log::event_log;
 use crate::explanation::Explanation;
 use crate::request_span_encoding::RequestSpanTable;
 use crate::violation_text;
-use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use base64::write::EncoderStringWriter;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
-use schism_checks::history::columnar::MAX_TIME;
-use schism_checks::history::{Operation, OperationStatus};
+use schism_checks::Violation;
 use schism_checks::leader_tenures::{LeaderOverlap, overlaps};
 use schism_run::metrics::fault_spans::fault_spans;
 use schism_run::metrics::operation_spans::operation_timelines;
-use schism_run::{CompletedRun, RunPlan};
-use schism_scenario::RunSettings;
+use schism_run::{CompletedRun, RunOutcome, RunPlan};
+use schism_scenario::DisplayNames;
 use schism_sim::fault::active_faults::affected_links;
 use schism_sim::fault::schedule::FaultKind;
 use schism_sim::fault::timeline::TransitionKind;
 use schism_sim::fault::topology::{RoleHolders, Topology};
-use schism_trace::kv::{Op, Response};
-use schism_trace::time::DurationExt;
-use schism_trace::{Event, EventKind, HostId, MessageId};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::io::Write;
+use schism_trace::HostId;
+use schism_trace::time::{DurationExt, ScenarioTime};
+use serde::{Serialize, Serializer};
+use std::io::{self, BufWriter};
 
 /// Returns the viewer data for `runs`, compressed and base64-encoded. That of a single run includes its log, and
 /// the explanation of its failure.
-pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> String {
-    let mut json = runs_to_json(runs, comparison);
-    if let [run] = runs {
-        json["log"] = json!(crate::event_log::event_log(run));
-        json["explanation"] = json!(Explanation::from_run(run));
-    }
-    compress_to_base64(&json.to_string())
-}
-
-/// Compresses `text` with zlib and encodes it as base64. The viewer's `inflate` function reverses this.
 ///
 /// # Panics
-/// Panics if compression fails, which cannot happen for an in-memory buffer.
-pub fn compress_to_base64(text: &str) -> String {
-    // The best compression takes six times as long, and saves about a tenth.
-    let mut encoder = ZlibEncoder::new(Vec::new(), Compression::new(3));
-    encoder
-        .write_all(text.as_bytes())
-        .expect("writing to a Vec cannot fail");
-    let compressed = encoder.finish().expect("writing to a Vec cannot fail");
-    STANDARD.encode(compressed)
-}
-
-/// Returns the viewer data for `runs` as JSON.
-pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> Value {
-    let Some(first) = runs.first() else { return Value::Null };
-    let scenario = &first.spec;
-    let plan = &first.plan;
-
-    json!({
-        "format": 1,
-        "scenario": {
-            "name": scenario.settings.name,
-            "title": scenario.settings.title,
-            "description": scenario.settings.description,
-            "duration_ns": scenario.settings.timing.duration().whole_nanos(),
-            "sites": sites_to_json(&scenario.settings, &plan.spec.topology),
-            "names": scenario.settings.names,
-            "sale": scenario.workload.sale,
-        },
-        "faults": faults_to_json(plan),
-        "comparison": comparison.map(|comparison| json!({
-            "as_expected": comparison.as_expected,
-            "availability": comparison.first_availability_difference.as_ref().map(difference_to_json),
-            "safety": comparison.first_safety_difference.as_ref().map(difference_to_json),
-        })),
-        "systems": runs.iter().map(run_to_json).collect::<Vec<_>>(),
-    })
-}
-
-fn difference_to_json(difference: &OperationDifference) -> Value {
-    json!({ "operation": difference.operation, "sentence": violation_text::describe_system_difference(difference) })
-}
-
-fn sites_to_json(settings: &RunSettings, topology: &Topology) -> Vec<Value> {
-    let client_sites = settings.client_sites();
-
-    let mut sites = Vec::new();
-    for (index, site) in topology.sites.iter().enumerate() {
-        let clients: Vec<usize> = (0..client_sites.len())
-            .filter(|client| client_sites[*client] == index)
-            .collect();
-        sites.push(json!({
-            "name": site.name,
-            "nodes": site.nodes,
-            "client_host": site.client_host,
-            "clients": clients,
-            "witness": site.is_witness,
-            "standby": settings.sites[index].standby,
-        }));
+/// Panics if `runs` is empty.
+pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> String {
+    let first = runs.first().expect("a report should have a run");
+    let mut page = PageData::new(first, runs.iter().map(RunData::new).collect());
+    page.comparison = comparison.map(ComparisonData::new);
+    if let [run] = runs {
+        page.log = Some(run);
+        page.explanation = Explanation::from_run(run);
     }
-    sites
+    to_compressed_json(&page)
 }
 
-fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
+/// Like [`encode_runs`], but without the verdict and the metrics, which would reveal how a truncated run ends.
+pub(crate) fn encode_run_for_slides(run: &CompletedRun) -> String {
+    let mut data = RunData::new(run);
+    data.outcome = OutcomeData::Violations {
+        system: &run.outcome.system,
+        violations: &run.outcome.violations,
+    };
+    to_compressed_json(&PageData::new(run, vec![data]))
+}
+
+/// Serializes `value` as JSON, compresses that with zlib and encodes it as base64. The viewer's `inflate` function
+/// returns the JSON.
+///
+/// # Panics
+/// Panics if `value` cannot be serialized as JSON.
+pub fn to_compressed_json(value: &impl Serialize) -> String {
+    let write = || -> io::Result<String> {
+        // The best compression takes six times as long, and saves about a tenth.
+        let compressor = ZlibEncoder::new(EncoderStringWriter::new(&STANDARD), Compression::new(3));
+        let mut writer = BufWriter::new(compressor);
+        serde_json::to_writer(&mut writer, value)?;
+        Ok(writer.into_inner()?.finish()?.into_inner())
+    };
+    write().expect("the value should serialize as JSON")
+}
+
+/// Runs of one schedule.
+#[derive(Serialize)]
+struct PageData<'a> {
+    scenario: ScenarioData<'a>,
+    faults: Vec<FaultData<'a>>,
+    comparison: Option<ComparisonData>,
+    systems: Vec<RunData<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "serialize_log")]
+    log: Option<&'a CompletedRun>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explanation: Option<Explanation<'a>>,
+}
+
+impl<'a> PageData<'a> {
+    /// Creates a page with the scenario and the faults of the `first` run.
+    fn new(first: &'a CompletedRun, systems: Vec<RunData<'a>>) -> PageData<'a> {
+        PageData {
+            scenario: ScenarioData::new(first),
+            faults: describe_faults(&first.plan),
+            comparison: None,
+            systems,
+            log: None,
+            explanation: None,
+        }
+    }
+}
+
+fn serialize_log<S: Serializer>(run: &Option<&CompletedRun>, serializer: S) -> Result<S::Ok, S::Error> {
+    run.map(event_log).serialize(serializer)
+}
+
+#[derive(Serialize)]
+struct ScenarioData<'a> {
+    name: &'a str,
+    title: &'a str,
+    description: &'a str,
+    duration_ns: u64,
+    sites: Vec<SiteData<'a>>,
+    names: &'a DisplayNames,
+    sale: bool,
+}
+
+#[derive(Serialize)]
+struct SiteData<'a> {
+    name: &'a str,
+    nodes: &'a [HostId],
+    client_host: Option<HostId>,
+    clients: Vec<usize>,
+    witness: bool,
+    standby: bool,
+}
+
+impl ScenarioData<'_> {
+    fn new(run: &CompletedRun) -> ScenarioData<'_> {
+        let settings = &run.spec.settings;
+        let client_sites = settings.client_sites();
+
+        let mut sites = Vec::new();
+        for (index, site) in run.plan.spec.topology.sites.iter().enumerate() {
+            let clients = (0..client_sites.len()).filter(|client| client_sites[*client] == index);
+            sites.push(SiteData {
+                name: &site.name,
+                nodes: &site.nodes,
+                client_host: site.client_host,
+                clients: clients.collect(),
+                witness: site.is_witness,
+                standby: settings.sites[index].standby,
+            });
+        }
+
+        ScenarioData {
+            name: &settings.name,
+            title: &settings.title,
+            description: &settings.description,
+            duration_ns: settings.timing.duration().whole_nanos(),
+            sites,
+            names: &settings.names,
+            sale: run.spec.workload.sale,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct FaultData<'a> {
+    name: &'static str,
+    kind: &'static str,
+    text: String,
+    from_ns: ScenarioTime,
+    until_ns: Option<ScenarioTime>,
+    is_partition: bool,
+    /// The times at which a flapping link goes up (0) or down (1).
+    flaps: Vec<(ScenarioTime, u8)>,
+    target: Option<&'a str>,
+    links: Vec<(HostId, HostId)>,
+}
+
+fn describe_faults(plan: &RunPlan) -> Vec<FaultData<'_>> {
     let timeline = plan.spec.timeline();
 
     let mut faults = Vec::new();
     for (index, fault) in plan.faults().iter().enumerate() {
-        // The times at which a flapping link goes up (0) or down (1).
         let edges = timeline.transitions.iter().filter(|edge| edge.fault as usize == index);
         let flaps = edges.filter_map(|edge| match edge.kind {
-            TransitionKind::FlapUp => Some(json!([edge.time, 0])),
-            TransitionKind::FlapDown => Some(json!([edge.time, 1])),
+            TransitionKind::FlapUp => Some((edge.time, 0)),
+            TransitionKind::FlapDown => Some((edge.time, 1)),
             TransitionKind::Start | TransitionKind::End => None,
         });
         let target = match fault.kind.target() {
@@ -124,17 +184,17 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             None => fault.kind.role().map(|role| role.name()),
         };
 
-        faults.push(json!({
-            "name": fault.kind.descriptor().title,
-            "kind": fault.kind.name(),
-            "text": fault.to_string(),
-            "from_ns": fault.start(),
-            "until_ns": fault.end(),
-            "is_partition": fault.kind.is_partition(),
-            "flaps": flaps.collect::<Vec<_>>(),
-            "target": target,
-            "links": blocked_links(&fault.kind, &plan.spec.topology, RoleHolders::default()),
-        }));
+        faults.push(FaultData {
+            name: fault.kind.descriptor().title,
+            kind: fault.kind.name(),
+            text: fault.to_string(),
+            from_ns: fault.start(),
+            until_ns: fault.end(),
+            is_partition: fault.kind.is_partition(),
+            flaps: flaps.collect(),
+            target,
+            links: blocked_links(&fault.kind, &plan.spec.topology, RoleHolders::default()),
+        });
     }
     faults
 }
@@ -148,197 +208,136 @@ fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolder
     }
 }
 
-/// Returns the host and the blocked links of each fault that targets a role. They are known only after it has started.
-fn resolved_faults_to_json(run: &CompletedRun) -> Vec<Value> {
+#[derive(Serialize)]
+struct ComparisonData {
+    as_expected: bool,
+    availability: Option<DifferenceData>,
+    safety: Option<DifferenceData>,
+}
+
+#[derive(Serialize)]
+struct DifferenceData {
+    operation: u32,
+    sentence: String,
+}
+
+impl ComparisonData {
+    fn new(comparison: &SystemComparison) -> ComparisonData {
+        let describe = |difference: &OperationDifference| DifferenceData {
+            operation: difference.operation,
+            sentence: violation_text::describe_system_difference(difference),
+        };
+        ComparisonData {
+            as_expected: comparison.as_expected,
+            availability: comparison.first_availability_difference.as_ref().map(describe),
+            safety: comparison.first_safety_difference.as_ref().map(describe),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct RunData<'a> {
+    outcome: OutcomeData<'a>,
+    because: Option<&'a String>,
+    as_expected: bool,
+    /// Whether each violation of the outcome is one of safety.
+    safety_checks: Vec<bool>,
+    names: &'a [String],
+    nodes: usize,
+    resolved: Vec<ResolvedFault>,
+    #[serde(serialize_with = "serialize_events")]
+    events: &'a CompletedRun,
+    #[serde(serialize_with = "serialize_operations")]
+    operations: &'a CompletedRun,
+    /// In the order of the operations.
+    #[serde(serialize_with = "serialize_spans")]
+    spans: &'a CompletedRun,
+    overlaps: Vec<OverlapData>,
+    split_brains: Vec<OverlapData>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum OutcomeData<'a> {
+    Complete(&'a RunOutcome),
+    Violations {
+        system: &'a str,
+        violations: &'a [Violation],
+    },
+}
+
+impl RunData<'_> {
+    fn new(run: &CompletedRun) -> RunData<'_> {
+        let settings = &run.spec.settings;
+        let outcome = &run.outcome;
+        RunData {
+            outcome: OutcomeData::Complete(outcome),
+            because: settings.expect.get(&outcome.system).map(|expected| &expected.because),
+            as_expected: unmet_expectations(settings, outcome).is_empty(),
+            safety_checks: outcome.violations.iter().map(|found| found.check.is_safety()).collect(),
+            names: &run.trace.names,
+            nodes: run.trace.nodes,
+            resolved: resolve_faults(run),
+            events: run,
+            operations: run,
+            spans: run,
+            overlaps: overlaps(&run.trace).iter().map(OverlapData::new).collect(),
+            split_brains: run.split_brains.iter().map(OverlapData::new).collect(),
+        }
+    }
+}
+
+fn serialize_events<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
+    EventData::new(&run.trace).serialize(serializer)
+}
+
+fn serialize_operations<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
+    encode_operations(run).serialize(serializer)
+}
+
+fn serialize_spans<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
+    let timelines = operation_timelines(run, &run.history.operations);
+    RequestSpanTable::from_requests(&timelines).serialize(serializer)
+}
+
+/// The host and the blocked links of a fault that targets a role. They are known only after it has started.
+#[derive(Serialize)]
+struct ResolvedFault {
+    fault: usize,
+    host: HostId,
+    links: Vec<(HostId, HostId)>,
+}
+
+fn resolve_faults(run: &CompletedRun) -> Vec<ResolvedFault> {
     let mut resolved = Vec::new();
     for (index, span) in fault_spans(&run.trace) {
         if let Some(fault) = run.plan.faults().get(index)
             && let Some(role) = fault.kind.role()
             && let Some(host) = span.role_holders.get(role)
         {
-            let links = blocked_links(&fault.kind, &run.plan.spec.topology, span.role_holders);
-            resolved.push(json!({ "fault": index, "host": host, "links": links }));
+            resolved.push(ResolvedFault {
+                fault: index,
+                host,
+                links: blocked_links(&fault.kind, &run.plan.spec.topology, span.role_holders),
+            });
         }
     }
     resolved
 }
 
-fn run_to_json(run: &CompletedRun) -> Value {
-    let mut hashes = HashInterner::default();
-    json!({
-        "outcome": run.outcome,
-        "because": run.spec.settings.expect.get(&run.outcome.system).map(|expected| &expected.because),
-        "as_expected": unmet_expectations(&run.spec.settings, &run.outcome).is_empty(),
-        "safety_checks": run.outcome.violations.iter().map(|violation| violation.check.is_safety()).collect::<Vec<_>>(),
-        "names": run.trace.names,
-        "nodes": run.trace.nodes,
-        "resolved": resolved_faults_to_json(run),
-        "events": events_to_json(run, &mut hashes),
-        "operations": operations_to_json(run, &mut hashes),
-        // In the order of the operations.
-        "spans": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
-        "overlaps": overlaps(&run.trace).iter().map(overlap_to_json).collect::<Vec<_>>(),
-        "split_brains": run.split_brains.iter().map(overlap_to_json).collect::<Vec<_>>(),
-    })
+#[derive(Serialize)]
+struct OverlapData {
+    from_ns: ScenarioTime,
+    until_ns: ScenarioTime,
+    nodes: Vec<HostId>,
 }
 
-fn overlap_to_json(overlap: &LeaderOverlap) -> Value {
-    let nodes: Vec<HostId> = overlap.nodes.iter().collect();
-    json!({ "from_ns": overlap.from, "until_ns": overlap.until, "nodes": nodes })
-}
-
-/// Encodes all events.
-///
-/// The time, host and kind of each event are stored in arrays, in trace order. The remaining fields are stored in one
-/// table per event name. Two events have the same kind only if they have the same name and the same template.
-fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
-    let events = &run.trace.events;
-    // Times are stored as multiples of their greatest common divisor, which keeps the numbers small.
-    let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
-
-    let mut kinds: Vec<(String, &str)> = Vec::new();
-    let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
-    let mut kind_indices = Vec::with_capacity(events.len());
-    let mut labels = LabelTracker::default();
-
-    for event in events {
-        let (name, mut fields) = split_variant(&event.kind);
-        if let Some(label) = labels.label(run, event) {
-            fields["label"] = label.into();
+impl OverlapData {
+    fn new(overlap: &LeaderOverlap) -> OverlapData {
+        OverlapData {
+            from_ns: overlap.from,
+            until_ns: overlap.until,
+            nodes: overlap.nodes.iter().collect(),
         }
-        if let EventKind::Send { payload, .. } = event.kind
-            && let Some(json) = run.trace.message_fields.get(&payload)
-        {
-            fields["fields"] = json.as_str().into();
-        }
-
-        let kind = find_or_add_kind(&mut kinds, &name, event_template(&event.kind));
-        kind_indices.push(kind);
-        tables.entry(name).or_default().push(&fields);
-    }
-
-    let tables: BTreeMap<_, _> = tables
-        .iter()
-        .map(|(name, table)| (name, table.encode(hashes)))
-        .collect();
-    json!({
-        "unit_ns": unit_ns,
-        "t": delta_encode(events.iter().map(|event| Some((event.time.as_nanos() / unit_ns) as i64))),
-        "host": events.iter().map(|event| event.host).collect::<Vec<_>>(),
-        "kind": kind_indices,
-        "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "template": text })).collect::<Vec<_>>(),
-        "tables": tables,
-    })
-}
-
-/// Returns the index of a name and a template in `kinds`, to which they are added if they are new.
-fn find_or_add_kind<'a>(kinds: &mut Vec<(String, &'a str)>, name: &str, template: &'a str) -> usize {
-    let known = kinds
-        .iter()
-        .position(|(other_name, other_template)| other_name == name && *other_template == template);
-    if let Some(index) = known {
-        return index;
-    }
-
-    kinds.push((name.to_owned(), template));
-    kinds.len() - 1
-}
-
-/// Looks up the system-specific labels of roles and messages. The label of a sent message is reused for the event that
-/// delivers or drops that message.
-#[derive(Default)]
-struct LabelTracker<'a>(BTreeMap<MessageId, &'a str>);
-
-impl<'a> LabelTracker<'a> {
-    fn label(&mut self, run: &'a CompletedRun, event: &Event) -> Option<&'a str> {
-        match event.kind {
-            EventKind::Send { message, .. } => {
-                let label = run.trace.labels.get(event)?;
-                self.0.insert(message, label);
-                Some(label)
-            }
-            EventKind::Deliver { message, .. }
-            | EventKind::Discard { message, .. }
-            | EventKind::Drop { message, .. } => self.0.get(&message).copied(),
-            _ => run.trace.labels.get(event),
-        }
-    }
-}
-
-fn gcd(a: u64, b: u64) -> u64 {
-    if b == 0 { a } else { gcd(b, a % b) }
-}
-
-fn operations_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
-    let mut table = ColumnTable::default();
-    for operation in &run.history.operations {
-        let mut row = operation_to_row(operation);
-        if let Some(request) = run.requests.get(&operation.id) {
-            row["request"] = request.as_str().into();
-            row["response"] = json!(run.responses.get(&operation.id));
-        }
-        table.push(&row);
-    }
-    table.encode(hashes)
-}
-
-/// Converts an operation to a table row. `value` is the written value and `found` is the observed value.
-fn operation_to_row(operation: &Operation) -> Value {
-    let expected = match operation.op {
-        Op::Cas { expected, .. } => expected,
-        _ => None,
-    };
-    let found = match operation.outcome() {
-        Some(Response::Value(found) | Response::Mismatch { found }) => found,
-        _ => None,
-    };
-    let acknowledger = operation.acknowledger();
-
-    json!({
-        "id": operation.id,
-        "client": operation.client,
-        "session": operation.request_id.session,
-        "sequence": operation.request_id.sequence,
-        "op": op_name(operation.op),
-        "key": operation.key(),
-        "value": operation.op.written_value(),
-        "expected": expected,
-        "planned_ns": operation.planned,
-        "start_ns": operation.start,
-        // An operation that was in flight when the run was aborted has no end time.
-        "end_ns": (operation.end < MAX_TIME).then_some(operation.end),
-        "status": status_name(&operation.status),
-        "result": operation.outcome().map(response_name),
-        "found": found,
-        "by": acknowledger.map(|by| by.node),
-        "term": acknowledger.map(|by| by.term),
-        "attempts": operation.attempts,
-    })
-}
-
-fn op_name(op: Op) -> &'static str {
-    match op {
-        Op::Get { .. } => "get",
-        Op::Put { .. } => "put",
-        Op::Delete { .. } => "delete",
-        Op::Cas { .. } => "cas",
-    }
-}
-
-fn status_name(status: &OperationStatus) -> &'static str {
-    match status {
-        OperationStatus::Ok { .. } => "ok",
-        OperationStatus::Fail => "fail",
-        OperationStatus::Info => "info",
-    }
-}
-
-fn response_name(response: Response) -> &'static str {
-    match response {
-        Response::Value(_) => "value",
-        Response::Done => "done",
-        Response::Swapped => "swapped",
-        Response::Mismatch { .. } => "mismatch",
-        Response::Unmatched => "unmatched",
     }
 }

@@ -1,6 +1,6 @@
 //! The page of a presentation: one file that contains its scripts and its runs.
 
-use crate::html::viewer_data::compress_to_base64;
+use crate::html::viewer_data::to_compressed_json;
 use crate::html_page::{self, content_security_policy, embed_modules, escape_html};
 use crate::slides::presentation::Presentation;
 
@@ -32,7 +32,7 @@ impl Presentation {
     }
 
     fn render(&self, scripts: &str, policy: &str) -> String {
-        let data = compress_to_base64(&serde_json::json!(self).to_string());
+        let data = to_compressed_json(self);
 
         // Insert the title last so that it is not searched for placeholders.
         include_str!("../../pages/slides/slides.html")

@@ -1,9 +1,8 @@
 //! A run that slides can show, and its encoding for the page.
 
-use crate::html::viewer_data::{compress_to_base64, runs_to_json};
+use crate::html::viewer_data::encode_run_for_slides;
 use schism_run::CompletedRun;
 use serde::{Serialize, Serializer};
-use serde_json::json;
 
 /// A run that slides can show.
 #[derive(Serialize)]
@@ -18,9 +17,5 @@ pub struct ShownRun {
 }
 
 fn serialize_run<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
-    let mut data = runs_to_json(std::slice::from_ref(run), None);
-
-    // No slide shows the verdict or the metrics, which would reveal how a truncated run ends.
-    data["systems"][0]["outcome"] = json!({"system": run.outcome.system, "violations": run.outcome.violations});
-    compress_to_base64(&data.to_string()).serialize(serializer)
+    encode_run_for_slides(run).serialize(serializer)
 }

@@ -1,4 +1,4 @@
-// The data that Rust embeds in a report, as far as the viewer reads it. `viewer_data.rs` in schism-run writes it.
+// The data that Rust embeds in a report, as far as the viewer reads it. `html/viewer_data.rs` writes it.
 
 /** Runs of one schedule. Only the report of a single run has a log and an explanation. */
 export interface PageData {
@@ -7,7 +7,7 @@ export interface PageData {
   comparison: { availability: Difference | null; safety: Difference | null } | null;
   systems: RunData[];
   log?: LogLine[];
-  explanation?: Explanation | null;
+  explanation?: Explanation;
 }
 
 export interface ScenarioData {
@@ -94,7 +94,7 @@ export interface Certificate {
   at_ns?: number;
 }
 
-/** A table of `columnar_encoding.rs`. */
+/** A table of `columnar_encoding/`. */
 export interface EncodedTable {
   rows: number;
   columns: Record<string, EncodedColumn>;

@@ -1,0 +1,179 @@
+//! A columnar encoding of rows as small integers, which compress well and decode quickly.
+//!
+//! Nested fields are named by their path, such as `message.host`, so new kinds of row and new fields need no changes
+//! here. Numeric columns are delta-encoded. Strings and hashes are numbered in order of first appearance. Absent cells
+//! are null.
+
+mod column;
+mod row_serializer;
+
+use column::Column;
+use row_serializer::RowSerializer;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// Assigns a small integer to each hash in a run. All columns share one instance, so equal hashes get equal numbers.
+#[derive(Debug, Default)]
+pub(crate) struct HashInterner(BTreeMap<u64, i64>);
+
+impl HashInterner {
+    fn intern(&mut self, hash: u64) -> i64 {
+        let next = self.0.len() as i64;
+        *self.0.entry(hash).or_insert(next)
+    }
+}
+
+/// A table of rows of one kind, stored by column.
+#[derive(Debug, Default)]
+pub(crate) struct ColumnTable {
+    rows: usize,
+    /// The columns of the rows' fields are nested in this one.
+    root: Column,
+}
+
+impl ColumnTable {
+    /// Appends a row, which is a struct or a variant of an enum. A tuple of these gives one row with all their fields.
+    ///
+    /// # Panics
+    /// Panics if a field is a sequence, a map or a floating-point number.
+    pub(crate) fn push(&mut self, row: &impl Serialize) {
+        let serializer = RowSerializer {
+            column: &mut self.root,
+            row: self.rows,
+        };
+        row.serialize(serializer).expect("each field should fit into a cell");
+        self.rows += 1;
+    }
+
+    /// Encodes the columns. One in which all cells are absent is omitted.
+    pub(crate) fn encode(self, hashes: &mut HashInterner) -> EncodedTable {
+        let mut columns = BTreeMap::new();
+        for (path, cells) in self.root.into_nested_cells() {
+            let column = cells.encode(&path, self.rows, hashes);
+            columns.insert(path, column);
+        }
+        EncodedTable {
+            rows: self.rows,
+            columns,
+        }
+    }
+}
+
+/// A table in the form that the viewer decodes.
+#[derive(Debug, Serialize)]
+pub(crate) struct EncodedTable {
+    rows: usize,
+    columns: BTreeMap<String, column::EncodedColumn>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+    use serde_json::{Value, json};
+
+    fn encoded(rows: &[impl Serialize]) -> Value {
+        let mut table = ColumnTable::default();
+        for row in rows {
+            table.push(row);
+        }
+        json!(table.encode(&mut HashInterner::default()))
+    }
+
+    #[test]
+    fn numbers_are_delta_encoded_and_absent_cells_are_null() {
+        #[derive(Serialize)]
+        struct Row {
+            change: i32,
+            at: Option<LogPosition>,
+            flag: Option<bool>,
+            unused: Option<u8>,
+        }
+        let row = |change, at, flag| Row {
+            change,
+            at,
+            flag,
+            unused: None,
+        };
+        let at = LogPosition {
+            term: 2,
+            leader: HostId(1),
+            index: 9,
+        };
+
+        assert_eq!(
+            encoded(&[row(5, Some(at), None), row(7, None, None), row(-4, None, Some(true))]),
+            json!({ "rows": 3, "columns": {
+                "change": { "numbers": [5, 2, -11] },
+                "at.term": { "numbers": [2, null, null] },
+                "at.leader": { "numbers": [1, null, null] },
+                "at.index": { "numbers": [9, null, null] },
+                "flag": { "numbers": [null, null, 1] },
+            } })
+        );
+    }
+
+    #[test]
+    fn strings_and_hashes_are_numbered_by_first_appearance() {
+        #[derive(Serialize)]
+        struct Row {
+            text: &'static str,
+            payload: Option<u64>,
+            large: Option<u64>,
+        }
+        let row = |text, payload, large| Row { text, payload, large };
+        let rows = [
+            row("x", Some(u64::MAX), Some(7)),
+            row("y", Some(3), Some(u64::MAX)),
+            row("x", None, None),
+        ];
+
+        assert_eq!(
+            encoded(&rows),
+            json!({ "rows": 3, "columns": {
+                "large": { "texts": [0, 1, null], "dictionary": ["7", "18446744073709551615"] },
+                "payload": { "hashes": [0, 1, null] },
+                "text": { "texts": [0, 1, 0], "dictionary": ["x", "y"] },
+            } })
+        );
+    }
+
+    #[test]
+    fn row_has_the_fields_of_a_variant_and_of_each_member_of_a_tuple() {
+        #[derive(Serialize)]
+        struct Note {
+            label: &'static str,
+        }
+        let leader = |scope| EventKind::Role {
+            role: Role::Leader,
+            scope,
+            term: 4,
+        };
+        let rows = [
+            (leader(KeyScope::All), None),
+            (leader(KeyScope::Shard(3)), Some(Note { label: "primary" })),
+            (EventKind::Crash, None),
+        ];
+
+        assert_eq!(
+            encoded(&rows),
+            json!({ "rows": 3, "columns": {
+                "role": { "texts": [0, 0, null], "dictionary": ["leader"] },
+                "scope": { "texts": [0, null, null], "dictionary": ["all"] },
+                "scope.shard": { "numbers": [null, 3, null] },
+                "term": { "numbers": [4, 0, null] },
+                "label": { "texts": [null, 0, null], "dictionary": ["primary"] },
+            } })
+        );
+    }
+
+    #[test]
+    #[should_panic(expected = "a sequence")]
+    fn field_that_fits_no_cell_is_not_dropped() {
+        #[derive(Serialize)]
+        struct Row {
+            hosts: Vec<HostId>,
+        }
+        encoded(&[Row { hosts: Vec::new() }]);
+    }
+}

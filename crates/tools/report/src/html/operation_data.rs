@@ -1,0 +1,110 @@
+//! The encoding of a history for the viewer.
+
+use crate::columnar_encoding::{ColumnTable, EncodedTable, HashInterner};
+use schism_checks::history::columnar::MAX_TIME;
+use schism_checks::history::{Operation, OperationStatus};
+use schism_run::CompletedRun;
+use schism_trace::HostId;
+use schism_trace::kv::{Key, Op, Response, Value};
+use schism_trace::time::ScenarioTime;
+use serde::Serialize;
+
+/// Returns a table with one row for each operation of `run`.
+pub(super) fn encode_operations(run: &CompletedRun) -> EncodedTable {
+    let mut table = ColumnTable::default();
+    for operation in &run.history.operations {
+        table.push(&OperationRow::new(run, operation));
+    }
+    table.encode(&mut HashInterner::default())
+}
+
+#[derive(Serialize)]
+struct OperationRow<'a> {
+    id: u32,
+    client: u32,
+    session: u64,
+    sequence: u64,
+    op: &'static str,
+    key: Key,
+    /// The written value.
+    value: Option<Value>,
+    expected: Option<Value>,
+    planned_ns: ScenarioTime,
+    start_ns: ScenarioTime,
+    /// `None` if the operation was in flight when the run was aborted.
+    end_ns: Option<ScenarioTime>,
+    status: &'static str,
+    result: Option<&'static str>,
+    /// The observed value.
+    found: Option<Value>,
+    by: Option<HostId>,
+    term: Option<u64>,
+    attempts: u32,
+    /// The request and the response in the terms of the system's own model, if it has one.
+    request: Option<&'a String>,
+    response: Option<&'a String>,
+}
+
+impl<'a> OperationRow<'a> {
+    fn new(run: &'a CompletedRun, operation: &Operation) -> OperationRow<'a> {
+        let expected = match operation.op {
+            Op::Cas { expected, .. } => expected,
+            _ => None,
+        };
+        let found = match operation.outcome() {
+            Some(Response::Value(found) | Response::Mismatch { found }) => found,
+            _ => None,
+        };
+        let acknowledger = operation.acknowledger();
+        let request = run.requests.get(&operation.id);
+
+        OperationRow {
+            id: operation.id,
+            client: operation.client,
+            session: operation.request_id.session,
+            sequence: operation.request_id.sequence,
+            op: op_name(operation.op),
+            key: operation.key(),
+            value: operation.op.written_value(),
+            expected,
+            planned_ns: operation.planned,
+            start_ns: operation.start,
+            end_ns: (operation.end < MAX_TIME).then_some(operation.end),
+            status: status_name(&operation.status),
+            result: operation.outcome().map(response_name),
+            found,
+            by: acknowledger.map(|by| by.node),
+            term: acknowledger.map(|by| by.term),
+            attempts: operation.attempts,
+            request,
+            response: request.and(run.responses.get(&operation.id)),
+        }
+    }
+}
+
+fn op_name(op: Op) -> &'static str {
+    match op {
+        Op::Get { .. } => "get",
+        Op::Put { .. } => "put",
+        Op::Delete { .. } => "delete",
+        Op::Cas { .. } => "cas",
+    }
+}
+
+fn status_name(status: &OperationStatus) -> &'static str {
+    match status {
+        OperationStatus::Ok { .. } => "ok",
+        OperationStatus::Fail => "fail",
+        OperationStatus::Info => "info",
+    }
+}
+
+fn response_name(response: Response) -> &'static str {
+    match response {
+        Response::Value(_) => "value",
+        Response::Done => "done",
+        Response::Swapped => "swapped",
+        Response::Mismatch { .. } => "mismatch",
+        Response::Unmatched => "unmatched",
+    }
+}
