@@ -2,7 +2,7 @@
 
 use crate::runs::run_lesson;
 use schism_lessons::lessons::{VariantRun, compare_variants, find_lesson};
-use schism_run::metrics::request_spans::{RequestTimeline, SpanKind};
+use schism_report::request_spans::{RequestTimeline, SpanKind};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 

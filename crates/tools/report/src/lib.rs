@@ -5,7 +5,7 @@
 //! * What a report says, in any format: [`explanation`] selects the steps and logs that explain a violation, and
 //!   [`event_log`] merges the trace with the attempts of clients. [`event_templates`] and [`event_format`] word an event,
 //!   and [`violation_text`], [`availability`] and [`failure`] a result. [`compare`] finds the differences between systems
-//!   under one schedule.
+//!   under one schedule, and [`operation_spans`] divides the latency of each operation into [`request_spans`].
 //! * Terminals: [`terminal_style`], [`text`] and [`text_table`]. [`command_name`] and [`shell_quote`] write the commands
 //!   that a report suggests, and [`split_command`] reads one.
 //! * Pages: [`html`] collects the data, `columnar_encoding` and [`request_span_encoding`] encode it, and [`html_page`]
@@ -26,9 +26,11 @@ pub mod failure;
 pub mod html;
 pub mod html_page;
 pub mod json_lines;
+pub mod operation_spans;
 mod program_name;
 pub mod recording_file;
 pub mod request_span_encoding;
+pub mod request_spans;
 mod shell_quoting;
 pub mod slides;
 pub mod terminal_style;

@@ -1,11 +1,12 @@
 //! A compact encoding of request spans for the HTML viewer, in microseconds. Spans are contiguous, so only their
 //! durations are stored.
 
-use schism_run::metrics::request_spans::{RequestTimeline, SpanKind};
+use crate::request_spans::{RequestTimeline, SpanKind};
 use schism_trace::time::ScenarioTime;
 use serde::Serialize;
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
 /// The requests of one run and their spans, encoded for the HTML viewer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -23,23 +24,23 @@ pub struct RequestSpanTable {
 
 impl RequestSpanTable {
     /// Encodes `requests`, which should be in chronological order.
-    pub fn from_requests(requests: &[RequestTimeline]) -> RequestSpanTable {
-        let mut kind_indices: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
+    pub fn from_requests(requests: impl IntoIterator<Item = impl Borrow<RequestTimeline>>) -> RequestSpanTable {
+        let mut kind_indices: BTreeMap<(SpanKind, Arc<str>), i64> = BTreeMap::new();
         let mut span_kinds = Vec::new();
         let mut rows = Vec::new();
 
         for request in requests {
+            let request = request.borrow();
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
-                let kind = (span.kind, &*span.label);
-                if let Entry::Vacant(entry) = kind_indices.entry(kind) {
-                    entry.insert(span_kinds.len() as i64);
+                let kind_index = kind_indices.entry((span.kind, span.label.clone())).or_insert_with(|| {
                     span_kinds.push((span.kind, span.label.to_string()));
-                }
+                    span_kinds.len() as i64 - 1
+                });
 
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
                 let duration_us = to_micros(span.until) - to_micros(span.from);
-                row.extend([kind_indices[&kind], duration_us]);
+                row.extend([*kind_index, duration_us]);
             }
             rows.push(row);
         }
@@ -62,7 +63,7 @@ fn row_header(request: &RequestTimeline) -> [i64; 3] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_run::metrics::request_spans::RequestSpan;
+    use crate::request_spans::RequestSpan;
 
     #[test]
     fn rounded_spans_add_up_to_the_rounded_latency() {
@@ -82,7 +83,7 @@ mod tests {
         let served = RequestTimeline::new(nanos(1_500), Some(nanos(9_999)), true, spans);
         let unfinished = RequestTimeline::new(nanos(12_000), None, false, Vec::new());
 
-        let table = RequestSpanTable::from_requests(&[served, unfinished]);
+        let table = RequestSpanTable::from_requests([served, unfinished]);
 
         assert_eq!(
             table.span_kinds,

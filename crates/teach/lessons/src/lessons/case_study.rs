@@ -14,8 +14,8 @@ use super::predictions::{Measurement, Prediction, claim_unit, format_quantity, m
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
+use schism_report::request_spans::RequestTimeline;
 use schism_run::RunError;
-use schism_run::metrics::request_spans::RequestTimeline;
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_trace::digest::Digest;
 use schism_trace::rng;

@@ -20,8 +20,8 @@ use super::simulation_helpers::{
 };
 use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
+use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
-use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};

@@ -19,8 +19,8 @@ use super::simulation_helpers::{
 };
 use hyper::StatusCode;
 use rand::RngExt;
+use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
-use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::ip_address::{host_address, host_at_address};
 use schism_trace::time::ScenarioTime;

@@ -16,8 +16,8 @@ use super::simulation_helpers::{
     Period, assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng,
 };
 use rand::RngExt;
+use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
-use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::fault::kinds::{Latency, Partition};
 use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::host::Host;

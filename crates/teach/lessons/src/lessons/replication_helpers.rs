@@ -7,8 +7,8 @@ use super::predictions::Measurement;
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use super::text_template::format_number;
 use schism_checks::history::{Operation, OperationStatus};
-use schism_run::metrics::operation_spans;
-use schism_run::metrics::request_spans::RequestTimeline;
+use schism_report::operation_spans;
+use schism_report::request_spans::RequestTimeline;
 use schism_run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
 use schism_scenario::{RunSettings, RunSpec, Scenario, find_built_in};
 use schism_sim::fault::kinds::Partition;
@@ -107,7 +107,7 @@ pub(super) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
         .filter(|operation| scripted.contains(&operation.id))
         .collect();
     operations.sort_by_key(|operation| (operation.planned, operation.id));
-    operation_spans::operation_timelines(run, operations)
+    operation_spans::operation_timelines(run, operations).collect()
 }
 
 /// A selection of offered operations by site, period and kind.

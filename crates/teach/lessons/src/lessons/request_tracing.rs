@@ -7,7 +7,7 @@
 //! The `http` and `dns` modules record connections, requests, responses and timeouts for every lesson that uses them. A
 //! lesson adds spans for its own queues and processing.
 
-use schism_run::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
+use schism_report::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_sim::host::Host;
 use schism_sim::network::link_model::ConnectionId;
 use schism_trace::HostId;

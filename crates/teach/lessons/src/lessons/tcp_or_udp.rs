@@ -17,8 +17,8 @@ use super::simulation_helpers::{
 };
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
+use schism_report::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_run::RunError;
-use schism_run::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;

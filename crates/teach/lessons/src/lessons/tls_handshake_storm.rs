@@ -26,8 +26,8 @@ use super::simulation_helpers::{
 use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
 use rand::seq::SliceRandom;
 use rustls::{ClientConfig, HandshakeKind, ServerConfig};
+use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
-use schism_run::metrics::request_spans::SpanKind;
 use schism_sim::host::Host;
 use schism_sim::network::stream::Stream;
 use schism_trace::rng;

@@ -11,36 +11,15 @@ const MAX_EXACT_INTEGER: u64 = 1 << 53;
 const HASH_FIELDS: [&str; 3] = ["payload", "outcome", "state"];
 
 /// The values of one field in all rows. If the field is a struct, each of its fields has a nested column.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Column {
-    pub(super) cells: Cells,
+    row_count: usize,
+    /// Empty for as long as all cells are absent.
+    cells: Vec<Cell>,
+    dictionary: Dictionary,
+    /// Whether a number is too large for JavaScript.
+    has_inexact_number: bool,
     nested: Vec<(&'static str, Column)>,
-}
-
-impl Column {
-    /// Returns the nested column of the field `name`, which is created if it is new.
-    pub(super) fn nested(&mut self, name: &'static str) -> &mut Column {
-        let known = self.nested.iter().position(|(other, _)| *other == name);
-        let index = known.unwrap_or_else(|| {
-            self.nested.push((name, Column::default()));
-            self.nested.len() - 1
-        });
-        &mut self.nested[index].1
-    }
-
-    /// Returns the path and the cells of each column that is nested in this one at any depth, unless it is empty.
-    pub(super) fn into_nested_cells(self) -> Vec<(String, Cells)> {
-        let mut found = Vec::new();
-        for (name, mut column) in self.nested {
-            if !column.cells.by_row.is_empty() {
-                found.push((name.to_owned(), std::mem::take(&mut column.cells)));
-            }
-            for (path, cells) in column.into_nested_cells() {
-                found.push((format!("{name}.{path}"), cells));
-            }
-        }
-        found
-    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -52,16 +31,42 @@ enum Cell {
     Text(usize),
 }
 
-/// The cells of a column, up to the last one that is present.
-#[derive(Debug, Default)]
-pub(super) struct Cells {
-    by_row: Vec<Cell>,
-    dictionary: Dictionary,
-    /// Whether a number is too large for JavaScript.
-    has_inexact_number: bool,
-}
+impl Column {
+    /// Creates a column in which all cells are absent.
+    pub(super) fn new(row_count: usize) -> Column {
+        Column {
+            row_count,
+            cells: Vec::new(),
+            dictionary: Dictionary::default(),
+            has_inexact_number: false,
+            nested: Vec::new(),
+        }
+    }
 
-impl Cells {
+    /// Returns the nested column of the field `name`, which is created if it is new.
+    pub(super) fn nested(&mut self, name: &'static str) -> &mut Column {
+        let known = self.nested.iter().position(|(other, _)| *other == name);
+        let index = known.unwrap_or_else(|| {
+            self.nested.push((name, Column::new(self.row_count)));
+            self.nested.len() - 1
+        });
+        &mut self.nested[index].1
+    }
+
+    /// Removes and returns each column that is nested in this one at any depth and has a value, with its path.
+    pub(super) fn take_nested_columns(&mut self) -> Vec<(String, Column)> {
+        let mut found = Vec::new();
+        for (name, mut column) in self.nested.drain(..) {
+            for (path, descendant) in column.take_nested_columns() {
+                found.push((format!("{name}.{path}"), descendant));
+            }
+            if !column.cells.is_empty() {
+                found.push((name.to_owned(), column));
+            }
+        }
+        found
+    }
+
     pub(super) fn set_signed(&mut self, row: usize, number: i64) {
         self.has_inexact_number |= number.unsigned_abs() > MAX_EXACT_INTEGER;
         self.set(row, Cell::Signed(number));
@@ -78,17 +83,18 @@ impl Cells {
     }
 
     fn set(&mut self, row: usize, cell: Cell) {
-        assert!(self.by_row.len() <= row, "two fields of a row have the same name");
-        while self.by_row.len() < row {
-            self.by_row.push(Cell::Absent);
+        if self.cells.is_empty() {
+            self.cells = vec![Cell::Absent; self.row_count];
         }
-        self.by_row.push(cell);
+        let previous = std::mem::replace(&mut self.cells[row], cell);
+        assert!(
+            matches!(previous, Cell::Absent),
+            "two fields of a row have the same name"
+        );
     }
 
     /// Encodes the column at `path` as strings, as numbered hashes or as plain numbers.
-    pub(super) fn encode(mut self, path: &str, rows: usize, hashes: &mut HashInterner) -> EncodedColumn {
-        self.by_row.resize(rows, Cell::Absent);
-
+    pub(super) fn encode(self, path: &str, hashes: &mut HashInterner) -> EncodedColumn {
         // One text, or one number that is too large for JavaScript, turns the whole column into strings.
         if !self.dictionary.texts.is_empty() {
             self.encode_as_texts()
@@ -111,7 +117,7 @@ impl Cells {
             Cell::Text(index) => Some(index),
         };
         EncodedColumn::Texts {
-            texts: self.by_row.into_iter().map(index_of).collect(),
+            texts: self.cells.into_iter().map(index_of).collect(),
             dictionary: self.dictionary.texts,
         }
     }
@@ -128,7 +134,7 @@ impl Cells {
             };
             Some(number - std::mem::replace(&mut previous, number))
         };
-        self.by_row.into_iter().map(delta_of).collect()
+        self.cells.into_iter().map(delta_of).collect()
     }
 }
 

@@ -7,7 +7,7 @@
 mod column;
 mod row_serializer;
 
-use column::Column;
+use column::{Column, EncodedColumn};
 use row_serializer::RowSerializer;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -23,47 +23,37 @@ impl HashInterner {
     }
 }
 
-/// A table of rows of one kind, stored by column.
-#[derive(Debug, Default)]
+/// Rows of one kind, stored by column in the form that the viewer decodes.
+#[derive(Debug, Serialize)]
 pub(crate) struct ColumnTable {
     rows: usize,
-    /// The columns of the rows' fields are nested in this one.
-    root: Column,
+    /// A column in which all cells are absent is omitted.
+    columns: BTreeMap<String, EncodedColumn>,
 }
 
 impl ColumnTable {
-    /// Appends a row, which is a struct or a variant of an enum. A tuple of these gives one row with all their fields.
+    /// Encodes `rows`. A row is a struct or a variant of an enum. A tuple of these is one row with all their fields.
     ///
     /// # Panics
     /// Panics if a field is a sequence, a map or a floating-point number.
-    pub(crate) fn push(&mut self, row: &impl Serialize) {
-        let serializer = RowSerializer {
-            column: &mut self.root,
-            row: self.rows,
-        };
-        row.serialize(serializer).expect("each field should fit into a cell");
-        self.rows += 1;
-    }
-
-    /// Encodes the columns. One in which all cells are absent is omitted.
-    pub(crate) fn encode(self, hashes: &mut HashInterner) -> EncodedTable {
-        let mut columns = BTreeMap::new();
-        for (path, cells) in self.root.into_nested_cells() {
-            let column = cells.encode(&path, self.rows, hashes);
-            columns.insert(path, column);
+    pub(crate) fn new(rows: impl ExactSizeIterator<Item = impl Serialize>, hashes: &mut HashInterner) -> ColumnTable {
+        let row_count = rows.len();
+        let mut root = Column::new(row_count);
+        for (row, value) in rows.enumerate() {
+            let serializer = RowSerializer { column: &mut root, row };
+            value.serialize(serializer).expect("each field should fit into a cell");
         }
-        EncodedTable {
-            rows: self.rows,
+
+        let mut columns = BTreeMap::new();
+        for (path, column) in root.take_nested_columns() {
+            let encoded = column.encode(&path, hashes);
+            columns.insert(path, encoded);
+        }
+        ColumnTable {
+            rows: row_count,
             columns,
         }
     }
-}
-
-/// A table in the form that the viewer decodes.
-#[derive(Debug, Serialize)]
-pub(crate) struct EncodedTable {
-    rows: usize,
-    columns: BTreeMap<String, column::EncodedColumn>,
 }
 
 #[cfg(test)]
@@ -73,11 +63,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn encoded(rows: &[impl Serialize]) -> Value {
-        let mut table = ColumnTable::default();
-        for row in rows {
-            table.push(row);
-        }
-        json!(table.encode(&mut HashInterner::default()))
+        json!(ColumnTable::new(rows.iter(), &mut HashInterner::default()))
     }
 
     #[test]

@@ -47,17 +47,17 @@ impl Serializer for RowSerializer<'_> {
     widen!(serialize_f64: serialize_f32(f32));
 
     fn serialize_u64(self, number: u64) -> Result<()> {
-        self.column.cells.set_unsigned(self.row, number);
+        self.column.set_unsigned(self.row, number);
         Ok(())
     }
 
     fn serialize_i64(self, number: i64) -> Result<()> {
-        self.column.cells.set_signed(self.row, number);
+        self.column.set_signed(self.row, number);
         Ok(())
     }
 
     fn serialize_str(self, text: &str) -> Result<()> {
-        self.column.cells.set_text(self.row, text);
+        self.column.set_text(self.row, text);
         Ok(())
     }
 

@@ -2,22 +2,43 @@
 
 use crate::columnar_encoding::{ColumnTable, HashInterner};
 use crate::event_templates::event_template;
-use schism_trace::{Event, EventKind, HostId, MessageId, Trace};
+use schism_trace::{Event, EventKind, MessageId, Trace};
+use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 
 /// All events of a run. The time, host and kind of each are in arrays, in trace order.
-#[derive(Serialize)]
-pub(super) struct EventData<'a> {
-    /// The greatest common divisor of the times, which keeps the numbers in `t` small.
-    unit_ns: u64,
-    /// The time since the previous event, in multiples of `unit_ns`.
-    t: Vec<u64>,
-    host: Vec<HostId>,
-    /// Indices into `kinds`.
-    kind: Vec<u16>,
-    kinds: Vec<NamedTemplate>,
-    tables: EventTables<'a>,
+pub(super) struct EventData<'a>(pub(super) &'a Trace);
+
+impl Serialize for EventData<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let events = &self.0.events;
+        // Times are stored as multiples of their greatest common divisor, which keeps the numbers small.
+        let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
+        let mut kinds = Vec::new();
+
+        // Each array is freed before the next one is built.
+        let mut data = serializer.serialize_struct("EventData", 6)?;
+        data.serialize_field("unit_ns", &unit_ns)?;
+        data.serialize_field("t", &time_deltas(events, unit_ns))?;
+        data.serialize_field("host", &events.iter().map(|event| event.host).collect::<Vec<_>>())?;
+        data.serialize_field("kind", &kind_indices(events, &mut kinds))?;
+        data.serialize_field("kinds", &kinds)?;
+        data.serialize_field("tables", &EventTables::new(self.0))?;
+        data.end()
+    }
+}
+
+/// Returns the time from the previous event to each event, in multiples of `unit_ns`.
+fn time_deltas(events: &[Event], unit_ns: u64) -> Vec<i64> {
+    let mut deltas = Vec::with_capacity(events.len());
+    let mut previous = 0;
+    for event in events {
+        let time = (event.time.as_nanos() / unit_ns) as i64;
+        deltas.push(time - previous);
+        previous = time;
+    }
+    deltas
 }
 
 /// Two events have the same kind only if they have the same name and the same template.
@@ -27,44 +48,21 @@ struct NamedTemplate {
     template: &'static str,
 }
 
-impl EventData<'_> {
-    pub(super) fn new(trace: &Trace) -> EventData<'_> {
-        let times_ns = trace.events.iter().map(|event| event.time.as_nanos());
-        let mut data = EventData {
-            unit_ns: times_ns.fold(0, gcd).max(1),
-            t: Vec::new(),
-            host: Vec::new(),
-            kind: Vec::new(),
-            kinds: Vec::new(),
-            tables: EventTables::new(trace),
-        };
-
-        let mut previous_ns = 0;
-        for event in &trace.events {
-            let time_ns = event.time.as_nanos();
-            data.t.push((time_ns - previous_ns) / data.unit_ns);
-            previous_ns = time_ns;
-
-            data.host.push(event.host);
-            let kind = data.index_of_kind(&event.kind);
-            data.kind.push(kind);
-        }
-        data
-    }
-
-    /// Returns the index of an event's kind in `kinds`, to which it is added if it is new.
-    fn index_of_kind(&mut self, event: &EventKind) -> u16 {
+/// Returns the index of each event's kind in `kinds`, to which new kinds are added.
+fn kind_indices(events: &[Event], kinds: &mut Vec<NamedTemplate>) -> Vec<usize> {
+    let mut indices = Vec::with_capacity(events.len());
+    for event in events {
         let kind = NamedTemplate {
-            name: event.name(),
-            template: event_template(event),
+            name: event.kind.name(),
+            template: event_template(&event.kind),
         };
-        let known = self.kinds.iter().position(|other| *other == kind);
-        let index = known.unwrap_or_else(|| {
-            self.kinds.push(kind);
-            self.kinds.len() - 1
+        let index = kinds.iter().position(|known| *known == kind).unwrap_or_else(|| {
+            kinds.push(kind);
+            kinds.len() - 1
         });
-        index as u16
+        indices.push(index);
     }
+    indices
 }
 
 fn gcd(a: u64, b: u64) -> u64 {
@@ -126,11 +124,8 @@ impl Serialize for EventTables<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut hashes = HashInterner::default();
         let tables = self.events_by_name.iter().map(|(name, events)| {
-            let mut table = ColumnTable::default();
-            for event in events {
-                table.push(&(&event.kind, self.annotations(event)));
-            }
-            (name, table.encode(&mut hashes))
+            let rows = events.iter().map(|event| (&event.kind, self.annotations(event)));
+            (name, ColumnTable::new(rows, &mut hashes))
         });
         serializer.collect_map(tables)
     }

@@ -1,6 +1,6 @@
 //! The encoding of a history for the viewer.
 
-use crate::columnar_encoding::{ColumnTable, EncodedTable, HashInterner};
+use crate::columnar_encoding::{ColumnTable, HashInterner};
 use schism_checks::history::columnar::MAX_TIME;
 use schism_checks::history::{Operation, OperationStatus};
 use schism_run::CompletedRun;
@@ -10,12 +10,10 @@ use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 
 /// Returns a table with one row for each operation of `run`.
-pub(super) fn encode_operations(run: &CompletedRun) -> EncodedTable {
-    let mut table = ColumnTable::default();
-    for operation in &run.history.operations {
-        table.push(&OperationRow::new(run, operation));
-    }
-    table.encode(&mut HashInterner::default())
+pub(super) fn encode_operations(run: &CompletedRun) -> ColumnTable {
+    let operations = run.history.operations.iter();
+    let rows = operations.map(|operation| OperationRow::new(run, operation));
+    ColumnTable::new(rows, &mut HashInterner::default())
 }
 
 #[derive(Serialize)]

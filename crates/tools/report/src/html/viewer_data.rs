@@ -9,6 +9,7 @@ use super::operation_data::encode_operations;
 use crate::compare::{OperationDifference, SystemComparison, unmet_expectations};
 use crate::event_log::event_log;
 use crate::explanation::Explanation;
+use crate::operation_spans::operation_timelines;
 use crate::request_span_encoding::RequestSpanTable;
 use crate::violation_text;
 use base64::engine::general_purpose::STANDARD;
@@ -18,7 +19,6 @@ use flate2::write::ZlibEncoder;
 use schism_checks::Violation;
 use schism_checks::leader_tenures::{LeaderOverlap, overlaps};
 use schism_run::metrics::fault_spans::fault_spans;
-use schism_run::metrics::operation_spans::operation_timelines;
 use schism_run::{CompletedRun, RunOutcome, RunPlan};
 use schism_scenario::DisplayNames;
 use schism_sim::fault::active_faults::affected_links;
@@ -288,7 +288,7 @@ impl RunData<'_> {
 }
 
 fn serialize_events<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
-    EventData::new(&run.trace).serialize(serializer)
+    EventData(&run.trace).serialize(serializer)
 }
 
 fn serialize_operations<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
@@ -297,7 +297,7 @@ fn serialize_operations<S: Serializer>(run: &CompletedRun, serializer: S) -> Res
 
 fn serialize_spans<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
     let timelines = operation_timelines(run, &run.history.operations);
-    RequestSpanTable::from_requests(&timelines).serialize(serializer)
+    RequestSpanTable::from_requests(timelines).serialize(serializer)
 }
 
 /// The host and the blocked links of a fault that targets a role. They are known only after it has started.

@@ -2,7 +2,7 @@
 
 use super::super::request_tracing;
 use super::super::simulation_helpers::sleep_until;
-use schism_run::metrics::request_spans::SpanKind;
+use schism_report::request_spans::SpanKind;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use std::cell::Cell;

@@ -4,9 +4,9 @@
 //! arrival times of both messages, and the times at which the node appended and applied the command. Any time before
 //! that request was sent is attributed to failed attempts.
 
-use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
-use crate::CompletedRun;
+use crate::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_checks::history::{Operation, OperationStatus};
+use schism_run::CompletedRun;
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId, MessageKind};
@@ -126,13 +126,12 @@ impl TraceIndex {
 pub fn operation_timelines<'a>(
     run: &CompletedRun,
     operations: impl IntoIterator<Item = &'a Operation>,
-) -> Vec<RequestTimeline> {
+) -> impl Iterator<Item = RequestTimeline> {
     let index = TraceIndex::from_events(&run.trace.events);
     let clients = client_hosts(run);
     operations
         .into_iter()
-        .map(|operation| build_timeline(run, &index, operation, clients.get(&operation.id).copied()))
-        .collect()
+        .map(move |operation| build_timeline(run, &index, operation, clients.get(&operation.id).copied()))
 }
 
 /// Returns the host on which each operation was invoked.
