@@ -4,14 +4,14 @@
 //! Cargo runs these tests only if the generated cases pass, so a bug that breaks all of them is explained only once.
 
 use schism_checks::CheckName;
+use schism_faults::kinds::{Crash, Membership, Messages, SlowDisk};
+use schism_faults::schedule::{MessageChaos, Target};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property_tests::{
     FIRST_LEADER, Failure, ScenarioBuilder, Schedule, check_schedules, every_schedule, is_safe_and_recovers,
     power_loss_schedules,
 };
 use schism_run::RunOutcome;
-use schism_sim::fault::kinds::{Crash, Membership, Messages, SlowDisk};
-use schism_sim::fault::schedule::{MessageChaos, Target};
 use schism_trace::{HostId, MessageKind};
 use std::ops::Range;
 

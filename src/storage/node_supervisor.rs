@@ -1,9 +1,9 @@
 //! A supervisor for a node that keeps its data on disk. It starts the node from the on-disk state and restarts it after
 //! a storage failure.
 
+use schism_faults::effect::ElectionFault;
 use schism_run::systems::row_database::DatabaseOpenError;
 use schism_sim::executor::host_task::RESTART_DELAY;
-use schism_sim::fault::effect::ElectionFault;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::EventKind;

@@ -2,15 +2,15 @@
 
 use crate::run_expecting;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::kinds::FaultKind;
 use schism_kv::{RAFT, RAFT_LOCAL_READS};
 use schism_run::System;
 use schism_scenario::{Scenario, load};
-use schism_sim::fault::kinds::FaultKind;
 
 /// Asserts that the scenario `name` violates `check`, and that no node panics. Returns the scenario.
 #[track_caller]
 fn assert_violates(name: &str, system: System, check: CheckName) -> Scenario {
-    let scenario = load(&format!("sims/assumptions/{name}.toml")).unwrap();
+    let scenario = load(&format!("../../sims/assumptions/{name}.toml")).unwrap();
     let outcome = run_expecting(Verdict::Violation, &scenario, system).outcome;
 
     assert!(outcome.violates(check), "{:?}", outcome.failed_checks());

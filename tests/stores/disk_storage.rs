@@ -2,6 +2,8 @@
 //! rejected instead of overwritten.
 
 use schism_checks::Verdict;
+use schism_faults::kinds::{FaultKind, FullDisk, PowerLoss};
+use schism_faults::schedule::Fault;
 use schism_kv::RAFT;
 use schism_kv::raft::state_types::RaftStateChange;
 use schism_kv::raft::type_config::TypeConfig;
@@ -12,8 +14,6 @@ use schism_scenario::{Scenario, load};
 use schism_sim::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::StorageFailure;
-use schism_sim::fault::kinds::{FaultKind, FullDisk, PowerLoss};
-use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_sim::sim::{SimOutput, simulate};
 use std::rc::Rc;

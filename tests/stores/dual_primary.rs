@@ -1,10 +1,10 @@
 //! Tests that `dual-primary` is linearizable without faults, and suffers a split-brain during long partitions.
 
 use schism_checks::CheckName;
+use schism_faults::schedule::MessageChaos;
 use schism_kv::DUAL_PRIMARY;
 use schism_run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_scenario::Scenario;
-use schism_sim::fault::schedule::MessageChaos;
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 
 const TWO_SITES: &str = "{ name = 'a', nodes = 3, clients = 3 }, { name = 'b', nodes = 2, clients = 3 }";

@@ -72,10 +72,10 @@ mod test_entry;
 pub use application::{Application, Command, Node, SnapshotData};
 pub use disk::Disk;
 pub use schism_disk::crash_model::CrashModel;
+pub use schism_faults::kinds::FaultKindId;
 pub use schism_macros::openraft_test as test;
 pub use schism_openraft_node::SupportedTypeConfig;
 pub use schism_openraft_node::observer::{ObservedLog, ObservedStateMachine, Observer};
-pub use schism_sim::fault::kinds::FaultKindId;
 
 /// The items to which the test attribute expands.
 #[doc(hidden)]

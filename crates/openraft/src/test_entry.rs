@@ -4,6 +4,7 @@ use crate::application::Application;
 use crate::{cluster, commands};
 use proptest::test_runner::Config;
 use schism_disk::crash_model::CrashModel;
+use schism_faults::kinds::FaultKindId;
 use schism_property_tests::{
     Coverage, Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
     is_safe_and_recovers, power_loss_schedules,
@@ -14,7 +15,6 @@ use schism_run::metrics::situations::Situation;
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
 use schism_search::runner::Runner;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
-use schism_sim::fault::kinds::FaultKindId;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 

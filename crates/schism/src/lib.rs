@@ -97,14 +97,14 @@ pub use schism_system_file::SystemFile;
 ///
 /// `docs/reference/faults.md` in the repository describes each kind.
 pub mod fault {
-    pub use schism_scenario::{FaultAssumptions, KnownFailure};
-    pub use schism_sim::fault::kinds::{
+    pub use schism_faults::kinds::{
         Bridge, Clock, Command, CorruptFile, CorruptReads, Crash, CrashProcess, DiskErrors, ElectionTimeout, FaultKind,
         FaultKindId, Flapping, FullDisk, Hold, Isolate, Latency, LeadershipTransfer, LostSync, MajoritiesRing,
         Membership, Messages, OneWay, Partition, Pause, PauseProcess, PowerLoss, Reset, SlowDisk, Stop, Wipe,
     };
-    pub use schism_sim::fault::message_chaos::MessageChaos;
-    pub use schism_sim::fault::schedule::Target;
+    pub use schism_faults::message_chaos::MessageChaos;
+    pub use schism_faults::schedule::Target;
+    pub use schism_scenario::{FaultAssumptions, KnownFailure};
 }
 
 /// The simulated machine of a node or client: its clock, disk, random numbers and tasks.
@@ -123,8 +123,8 @@ pub mod kv {
 
 /// The requests and results of [`SystemUnderTest::reconfigure`].
 pub mod membership {
+    pub use schism_faults::effect::Members;
     pub use schism_run::systems::{MembershipChange, ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
-    pub use schism_sim::fault::effect::Members;
     pub use schism_trace::HostSet;
 }
 

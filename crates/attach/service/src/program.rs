@@ -2,8 +2,8 @@
 
 use crate::cluster_layout::{ClusterLayout, NodeSelection, ServiceContext};
 use crate::placeholder_definitions::PlaceholderDefinitions;
+use schism_faults::active_faults::ProcessState;
 use schism_linux::{Child, Command, DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders, last_lines};
-use schism_sim::fault::active_faults::ProcessState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::AbortCause;
 use schism_trace::HostId;

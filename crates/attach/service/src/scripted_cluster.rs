@@ -2,10 +2,10 @@
 
 use crate::scripted_test_state::{Op, Ret, ScriptState};
 use crate::service_traits::{ClientError, Service};
-use schism_sim::fault::definition::FlapIntervals;
-use schism_sim::fault::kinds::{Crash, FaultKind, Isolate, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
-use schism_sim::fault::message_chaos::MessageChaos;
-use schism_sim::fault::topology::Target;
+use schism_faults::definition::FlapIntervals;
+use schism_faults::kinds::{Crash, FaultKind, Isolate, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
+use schism_faults::message_chaos::MessageChaos;
+use schism_faults::topology::Target;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, ScenarioTime};
@@ -344,7 +344,7 @@ impl<S: Service> Cluster<S> {
         self.client.sim_state().fault_points().allow_until(until);
     }
 
-    /// Injects any [fault](schism_sim::fault::kinds) that a scenario can contain:
+    /// Injects any [fault](schism_faults::kinds) that a scenario can contain:
     /// `cluster.inject(SlowDisk { target: "n1".into(), extra_ms: 200 })`.
     ///
     /// # Panics

@@ -3,9 +3,9 @@
 //! As an operator would, this stops a node once it has been removed, and gives it an empty disk. To add the node, it
 //! starts the node and repeats the command until that succeeds, or does the two in the opposite order.
 
+use schism_faults::active_faults::ProcessState;
+use schism_faults::schedule::FaultSubject;
 use schism_run::systems::{ReconfigureRequest, ReconfigureResult};
-use schism_sim::fault::active_faults::ProcessState;
-use schism_sim::fault::schedule::FaultSubject;
 use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::{HostId, HostSet};

@@ -1,7 +1,7 @@
 //! Polls the status of third-party nodes, to record their roles and to determine whether they are ready.
 
 use crate::clients::{NodeStatus, StoreClient};
-use schism_sim::fault::active_faults::ProcessState;
+use schism_faults::active_faults::ProcessState;
 use schism_sim::host::sim_state::SimState;
 use schism_trace::{EventKind, HostId, Role};
 use std::cell::RefCell;

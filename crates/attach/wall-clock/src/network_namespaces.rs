@@ -5,7 +5,7 @@
 
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::sethostname;
-use schism_sim::fault::topology::Topology;
+use schism_faults::topology::Topology;
 use schism_sim::network::ip_address::host_address;
 use schism_trace::HostId;
 use std::fs::File;

@@ -8,6 +8,8 @@ use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
 use schism_checks::CheckName;
+use schism_faults::message_chaos::MessageFault;
+use schism_faults::schedule::{FaultSubject, IneffectiveFault, Origin};
 use schism_run::verdict::checks::check_run;
 use schism_run::{
     CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement, progress,
@@ -16,8 +18,6 @@ use schism_scenario::{RunSettings, RunSpec};
 use schism_service::run_target_for_service;
 use schism_sim::disk::linux_namespaces::sandboxed_command;
 use schism_sim::environment::{Diagnosis, Feature};
-use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::schedule::{FaultSubject, IneffectiveFault, Origin};
 use schism_sim::sim::SimOutput;
 use schism_system_file::spec::SystemSpec;
 use schism_trace::Trace;

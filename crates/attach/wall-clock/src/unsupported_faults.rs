@@ -1,7 +1,7 @@
 //! Detects faults that cannot be applied to real processes.
 
-use schism_sim::fault::definition::FaultFamily;
-use schism_sim::fault::schedule::{Fault, FaultKind, FaultSubject, IneffectiveFault};
+use schism_faults::definition::FaultFamily;
+use schism_faults::schedule::{Fault, FaultKind, FaultSubject, IneffectiveFault};
 use schism_sim::sim::SimulationSpec;
 use schism_trace::MessageKind;
 

@@ -3,14 +3,14 @@
 use super::test_dir::{TestDir, assert_mentions};
 use crate::exit;
 use schism_checks::Verdict;
+use schism_faults::kinds::{Crash, FaultKindId};
+use schism_faults::schedule::{Fault, Origin};
+use schism_faults::trigger::{Trigger, TriggerEvent};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_run::{RunError, RunOptions, System, generate};
 use schism_scenario::{DeclaredSystem, Generator, Measurement, Recording, RunSpec, Scenario, load, load_recording};
 use schism_search::runner::InProcessRunner;
 use schism_search::shrink::Shrinker;
-use schism_sim::fault::kinds::{Crash, FaultKindId};
-use schism_sim::fault::schedule::{Fault, Origin};
-use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -47,7 +47,7 @@ fn list_entries_wrap_only_when_necessary() {
 #[test]
 fn every_fault_kind_is_listed() {
     let out = TestDir::new().run("list --faults").out;
-    for name in schism_sim::fault::kinds::FaultKind::NAMES {
+    for name in schism_faults::kinds::FaultKind::NAMES {
         assert!(
             out.lines().any(|line| line.starts_with(name)),
             "{name} is missing from\n{out}"

@@ -1,8 +1,8 @@
 //! Stateless nodes, host names, the first start and the date.
 
 use crate::{assert_prints, edit, exit, write_files};
+use schism_faults::kinds::FaultKind;
 use schism_scenario::{DeclaredSystem, Generator, Scenario};
-use schism_sim::fault::kinds::FaultKind;
 use tempfile::TempDir;
 
 const SYSTEM: &str = r#"version = 1

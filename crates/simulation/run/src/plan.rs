@@ -2,8 +2,8 @@
 
 use crate::clients::ClientLoadConfig;
 use schism_checks::history::Operation;
+use schism_faults::schedule::{Fault, FaultSchedule};
 use schism_scenario::RunSpec;
-use schism_sim::fault::schedule::{Fault, FaultSchedule};
 use schism_sim::sim::SimulationSpec;
 use schism_trace::time::DurationExt;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! What a system declares about the faults that it tolerates.
 
-use schism_sim::fault::kinds::FaultKindId;
+use schism_faults::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 
 /// The conditions under which a system keeps its promises. An adaptive scenario generates no others, and no

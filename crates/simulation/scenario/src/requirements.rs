@@ -3,7 +3,7 @@
 //! The code that creates a run states them, so the checks need not know where the run comes from.
 
 use crate::{CoveragePoint, Scenario};
-use schism_sim::fault::schedule::Target;
+use schism_faults::schedule::Target;
 use serde::{Deserialize, Serialize};
 
 /// The conditions for a conclusive run.

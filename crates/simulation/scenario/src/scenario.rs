@@ -1,9 +1,9 @@
 //! The description from which runs are generated.
 
 use crate::{CoveragePoint, RunSettings, SwarmConfig, WorkloadConfig};
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::schedule::{Fault, Target};
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::nemesis::Nemesis;
+use schism_faults::schedule::{Fault, Target};
 use schism_sim::sim::SimulatorKind;
 use serde::{Deserialize, Serialize};
 

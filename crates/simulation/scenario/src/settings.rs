@@ -1,8 +1,8 @@
 //! The cluster, its timing and its configuration: what a scenario and each of its runs have in common.
 
 use crate::{DisplayNames, HostSettings, SystemExpectation};
-use schism_sim::fault::schedule::MessageChaos;
-use schism_sim::fault::topology::{SiteSpec, Topology};
+use schism_faults::schedule::MessageChaos;
+use schism_faults::topology::{SiteSpec, Topology};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, ScenarioTime};

@@ -2,10 +2,10 @@
 
 use crate::{Requirements, RunSettings, ScriptedOp, WorkloadSettings};
 use schism_checks::raft::ReportOptions;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::pattern::PatternSchedule;
-use schism_sim::fault::schedule::{Fault, Origin};
+use schism_faults::kinds::FaultKindId;
+use schism_faults::message_chaos::MessageFault;
+use schism_faults::pattern::PatternSchedule;
+use schism_faults::schedule::{Fault, Origin};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -10,7 +10,6 @@
 //! * [`network`] and [`disk`]: the links and protocols, and the storage of each node.
 //! * [`executor`] and [`clock`]: processes with their tasks, and local time.
 //! * `context`: the seed, the hosts, the event log and the active faults of a run.
-//! * [`fault`]: fault definitions and schedules.
 //! * [`environment`]: what the real machine lacks.
 //! * `mutex`: locking of shared state.
 
@@ -19,7 +18,6 @@ mod context;
 pub mod disk;
 pub mod environment;
 pub mod executor;
-pub mod fault;
 pub mod host;
 mod mutex;
 pub mod net;

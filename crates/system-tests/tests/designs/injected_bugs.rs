@@ -3,12 +3,12 @@
 use crate::runs::{assert_passes, run_seed};
 use schism_checks::{CheckName, Verdict};
 use schism_designs::injected_bugs::Bug;
+use schism_faults::kinds::{Crash, DiskErrors};
+use schism_faults::schedule::{Fault, Target};
+use schism_faults::trigger::{Trigger, TriggerEvent};
 use schism_kv::RAFT;
 use schism_run::{RunOptions, execute, generate};
 use schism_scenario::{load, load_input};
-use schism_sim::fault::kinds::{Crash, DiskErrors};
-use schism_sim::fault::schedule::{Fault, Target};
-use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 
 /// The scenario used by `benches/injected-bugs`.
 const SCENARIO: &str = "every-fault";

@@ -3,9 +3,9 @@
 use crate::runs::{assert_passes, run_seed};
 use schism_checks::CheckName;
 use schism_designs::RAFT_RS;
+use schism_faults::kinds::Membership;
 use schism_run::CompletedRun;
 use schism_scenario::{Scenario, load};
-use schism_sim::fault::kinds::Membership;
 use schism_trace::{EventKind, HostId};
 
 /// Returns a scenario whose faults remove n1 to n3 at 3 s, partition them, and wipe their disks, in this order.

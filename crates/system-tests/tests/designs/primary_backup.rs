@@ -3,11 +3,11 @@
 use crate::runs::{assert_clean, new_role, run_cluster, use_short_nemesis};
 use schism_checks::CheckName;
 use schism_designs::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism_faults::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
+use schism_faults::schedule::{Fault, MessageChaos};
 use schism_run::CompletedRun;
 use schism_run::systems::Deployment;
 use schism_scenario::{Scenario, load};
-use schism_sim::fault::kinds::{DiskErrors, FaultKindId, Isolate, PowerLoss};
-use schism_sim::fault::schedule::{Fault, MessageChaos};
 use schism_trace::rng::seed_range::SeedRange;
 use schism_trace::{EventKind, Role};
 

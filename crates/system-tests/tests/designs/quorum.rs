@@ -4,12 +4,12 @@ use crate::runs::{assert_clean, assert_passes, run_cluster, run_seed, use_short_
 use schism_checks::{CheckName, Verdict};
 use schism_designs::QUORUM;
 use schism_designs::quorum::{QuorumCluster, QuorumRules};
+use schism_faults::kinds::{FaultKindId, Isolate};
+use schism_faults::schedule::Fault;
+use schism_faults::topology::TargetRole;
 use schism_run::systems::Deployment;
 use schism_run::{CompletedRun, RunOptions, UnmetRequirement, execute};
 use schism_scenario::{Scenario, load};
-use schism_sim::fault::kinds::{FaultKindId, Isolate};
-use schism_sim::fault::schedule::Fault;
-use schism_sim::fault::topology::TargetRole;
 use schism_trace::rng::seed_range::SeedRange;
 
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {

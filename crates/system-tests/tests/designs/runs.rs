@@ -1,11 +1,11 @@
 //! Starts the runs of these tests, and asserts their verdicts.
 
 use schism_checks::Verdict;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::nemesis::Nemesis;
 use schism_run::systems::Cluster;
 use schism_run::{CompletedRun, RunOptions, RunOutcome, RunTarget, System, execute_target, run};
 use schism_scenario::Scenario;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::nemesis::Nemesis;
 use schism_trace::{EventKind, Role};
 use std::sync::Arc;
 

@@ -3,11 +3,11 @@
 use crate::shared_value::SharedValue;
 use bytes::{Buf, Bytes};
 use hyper::{Request, Response};
+use schism_faults::kinds::Messages;
+use schism_faults::schedule::{Fault, MessageChaos};
 use schism_lessons::lessons::quic::{bind_server, connect};
 use schism_lessons::lessons::simulation_helpers::{SimulationBuilder, Timing, host_id};
 use schism_lessons::lessons::tls;
-use schism_sim::fault::kinds::Messages;
-use schism_sim::fault::schedule::{Fault, MessageChaos};
 use schism_sim::host::Host;
 use schism_trace::digest::Digest;
 use std::sync::Arc;

@@ -2,13 +2,13 @@
 
 use crate::ENGINE;
 use crate::requests::{error_message, send};
+use schism_faults::kinds::FaultKind;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_playground::engine::EngineRequest;
 use schism_report::compare::compare;
 use schism_report::event_format::first_difference;
 use schism_run::{RunOptions, generate};
 use schism_scenario::{Recording, RunInput, Scenario};
-use schism_sim::fault::kinds::FaultKind;
 use serde_json::{Value, json};
 
 fn run(config: Value) -> Value {

@@ -1,10 +1,10 @@
 //! Builds the test programs and runs them.
 
 use schism_disk::crash_model::CrashModel;
+use schism_faults::schedule::FaultSchedule;
+use schism_faults::topology::{SiteSpec, Topology};
 use schism_linux::Command;
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::fault::schedule::FaultSchedule;
-use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::host::event_recorder::EventRecorder;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::{SimWorkload, SimulationError, SimulationSpec, SimulatorKind, simulate};

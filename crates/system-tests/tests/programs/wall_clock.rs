@@ -1,8 +1,8 @@
 //! Tests that a seed gives the same run on the wall clock as in the simulator.
 
+use schism_faults::kinds::FaultKindId;
 use schism_run::System;
 use schism_scenario::load;
-use schism_sim::fault::kinds::FaultKindId;
 use schism_wall_clock::cli::store_runs::{generate, resolve_system};
 
 #[test]

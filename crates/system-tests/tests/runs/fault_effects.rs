@@ -3,11 +3,11 @@
 use crate::fixtures::replay;
 use schism_checks::Verdict;
 use schism_designs::PRIMARY_BACKUP_ASYNC;
+use schism_faults::kinds::{DiskErrors, Membership};
+use schism_faults::schedule::{Fault, Target};
 use schism_kv::RAFT;
 use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{CoveragePoint, Scenario, load};
-use schism_sim::fault::kinds::{DiskErrors, Membership};
-use schism_sim::fault::schedule::{Fault, Target};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,7 +115,7 @@ fn each_disk_error_fails_its_own_operation() {
 fn docs_list_default_nemesis_ranges() {
     let page = include_str!("../../../../docs/reference/faults.md");
     let ranges = page.split("[nemesis.ranges]").nth(1).unwrap();
-    for (field, value) in toml::Table::try_from(schism_sim::fault::nemesis_ranges::NemesisRanges::default()).unwrap() {
+    for (field, value) in toml::Table::try_from(schism_faults::nemesis_ranges::NemesisRanges::default()).unwrap() {
         assert!(ranges.contains(&format!("{field} = {value}")), "{field} = {value}");
     }
 }

@@ -1,12 +1,12 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
 use schism_checks::Verdict;
+use schism_faults::definition::FaultFamily;
+use schism_faults::schedule::FaultKind;
 use schism_kv::RAFT;
 use schism_run::{RunOptions, RunPlan};
 use schism_scenario::Scenario;
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::fault::definition::FaultFamily;
-use schism_sim::fault::schedule::FaultKind;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_sim::sim::{SimulatorKind, simulate};

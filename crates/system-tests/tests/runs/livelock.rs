@@ -1,8 +1,8 @@
 //! Tests that a livelocked node is stopped without affecting other nodes.
 
+use schism_faults::active_faults::{SiteSpec, Topology};
+use schism_faults::schedule::{FaultSchedule, MessageChaos};
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::fault::active_faults::{SiteSpec, Topology};
-use schism_sim::fault::schedule::{FaultSchedule, MessageChaos};
 use schism_sim::host::Host;
 use schism_sim::sim::{SimulationError, SimulationSpec, simulate};
 use schism_trace::time::ScenarioTime;

@@ -2,6 +2,15 @@
 
 use proptest::prelude::*;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
+use schism_faults::field_validation::TargetValidator;
+use schism_faults::kinds::{FaultKindId, Messages, OneWay, Partition};
+use schism_faults::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_faults::nemesis::Nemesis;
+use schism_faults::nemesis_ranges::NemesisRanges;
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Origin, Target};
+use schism_faults::trigger::TriggerEvent;
 use schism_run::generate;
 use schism_scenario::recorded_inputs::RecordedInputs;
 use schism_scenario::{
@@ -9,15 +18,6 @@ use schism_scenario::{
     Recording, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SkippedFault, SwarmConfig,
     SweepTolerance, SystemExpectation, TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load,
 };
-use schism_sim::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
-use schism_sim::fault::field_validation::TargetValidator;
-use schism_sim::fault::kinds::{FaultKindId, Messages, OneWay, Partition};
-use schism_sim::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::nemesis_ranges::NemesisRanges;
-use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Origin, Target};
-use schism_sim::fault::trigger::TriggerEvent;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};

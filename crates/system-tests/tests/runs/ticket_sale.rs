@@ -2,12 +2,12 @@
 
 use crate::fixtures::replay;
 use schism_checks::history::Operation;
+use schism_faults::kinds::{Crash, Partition, Pause};
+use schism_faults::schedule::{FaultKind, Target};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_run::clients::InteractiveCustomers;
 use schism_run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
 use schism_scenario::find_built_in;
-use schism_sim::fault::kinds::{Crash, Partition, Pause};
-use schism_sim::fault::schedule::{FaultKind, Target};
 use schism_sim::host::sim_state::SimState;
 use schism_trace::kv::{Key, Response};
 use schism_trace::rng;

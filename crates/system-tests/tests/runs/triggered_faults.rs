@@ -3,15 +3,15 @@
 
 use crate::fixtures::replay;
 use schism_designs::RAFT_RS;
+use schism_faults::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
+use schism_faults::schedule::{Fault, MessageChaos, Target};
+use schism_faults::trigger::{Trigger, TriggerEvent};
 use schism_kv::RAFT;
 use schism_report::compare::compare;
 use schism_run::generator::create_generator;
 use schism_run::{CompletedRun, RunOptions, run};
 use schism_scenario::{Scenario, load};
 use schism_search::runner::{InProcessRunner, Runner};
-use schism_sim::fault::kinds::{Clock, Crash, FaultKind, Isolate, Latency, Membership, Messages, PowerLoss, SlowDisk};
-use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
-use schism_sim::fault::trigger::{Trigger, TriggerEvent};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::EventKind;
 

@@ -2,11 +2,11 @@
 
 use crate::fixtures::passing_run;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::kinds::FaultKindId;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
 use schism_scenario::Scenario;
 use schism_search::sweep::Untested;
-use schism_sim::fault::kinds::FaultKindId;
 
 const CLUSTER: &str = r#"
 version = 1

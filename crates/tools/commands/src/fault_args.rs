@@ -2,10 +2,10 @@
 
 use super::exit_status::CliError;
 use clap::Args;
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::nemesis::Nemesis;
+use schism_faults::pattern::FaultPattern;
 use schism_scenario::RunInput;
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::pattern::FaultPattern;
 
 /// The `--random-sequences` and `--enumerate` options.
 #[derive(Args, Clone)]

@@ -5,12 +5,12 @@ use super::terminal::Terminal;
 use super::{default_stores, hand_over, load_input};
 use crate::report::Report;
 use clap::Args;
+use schism_faults::kinds::FaultKind;
 use schism_report::command_name;
 use schism_report::terminal_style::Highlight;
 use schism_report::text::TextBuilder;
 use schism_run::{System, SystemKind};
 use schism_scenario::{ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
-use schism_sim::fault::kinds::FaultKind;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

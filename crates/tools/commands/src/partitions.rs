@@ -10,9 +10,9 @@ use super::terminal::Terminal;
 use super::{SimArg, load_input};
 use crate::report::partition_grid::{PartitionCell, PartitionGrid, PartitionRow};
 use clap::Args;
+use schism_faults::enumeration::ScheduleBound;
 use schism_report::compare::compare;
 use schism_run::RunOptions;
-use schism_sim::fault::enumeration::ScheduleBound;
 use std::path::PathBuf;
 
 /// Arguments of `schism partitions`.

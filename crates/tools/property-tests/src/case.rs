@@ -5,10 +5,10 @@ use crate::scenario_builder::{FIRST_LEADER, ScenarioBuilder, Schedule};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use schism_sim::fault::kinds::{Clock, FaultKindId, Messages};
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::pattern::FaultPattern;
-use schism_sim::fault::schedule::MessageChaos;
+use schism_faults::kinds::{Clock, FaultKindId, Messages};
+use schism_faults::nemesis::Nemesis;
+use schism_faults::pattern::FaultPattern;
+use schism_faults::schedule::MessageChaos;
 use std::num::NonZeroUsize;
 use strum::VariantArray;
 
@@ -76,9 +76,14 @@ pub enum FaultMix {
     Disks,
 }
 
+/// Generates a case. It shrinks towards smaller numbers, and towards the first value in each list.
+pub fn cases() -> BoxedStrategy<Case> {
+    // Without the box, each test would compile and optimize the whole strategy.
+    unboxed_cases().boxed()
+}
+
 prop_compose! {
-    /// Generates a case. It shrinks towards smaller numbers, and towards the first value in each list.
-    pub fn cases()(
+    fn unboxed_cases()(
         nodes in select(&[2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7][..]),
         pre_vote in select(&[true, false][..]),
         entries_per_message in select(&[300, 4, 1][..]),

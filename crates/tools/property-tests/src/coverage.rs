@@ -1,9 +1,9 @@
 //! The guard against vacuity: a property would also hold if the faults had no effect.
 
 use crate::failure::Failure;
+use schism_faults::kinds::FaultKindId;
 use schism_run::metrics::situations::Situation;
 use schism_scenario::CoveragePoint;
-use schism_sim::fault::kinds::FaultKindId;
 use std::fmt;
 
 /// The number of cases for which the required shares are meant. Fewer cases vary more, so their shares may be smaller in

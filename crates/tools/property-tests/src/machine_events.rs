@@ -2,13 +2,13 @@
 
 use crate::scenario_builder::{FIRST_LEADER, RESTART_MS, STALL_MS, ScenarioBuilder};
 use proptest::prelude::*;
-use schism_sim::fault::kinds::{
+use schism_faults::kinds::{
     CorruptFile, CorruptReads, Crash, DiskErrors, ElectionTimeout, FullDisk, Isolate, LeadershipTransfer, Membership,
     Partition, PowerLoss, SlowDisk, Wipe,
 };
-use schism_sim::fault::schedule::{Fault, Target};
-use schism_sim::fault::topology::TargetRole;
-use schism_sim::fault::trigger::{Trigger, TriggerEvent};
+use schism_faults::schedule::{Fault, Target};
+use schism_faults::topology::TargetRole;
+use schism_faults::trigger::{Trigger, TriggerEvent};
 use std::ops::Range;
 
 /// The time that an administrator allows for a membership change.

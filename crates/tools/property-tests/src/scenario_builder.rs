@@ -1,9 +1,9 @@
 //! The parts of scenarios that generated cases and fixed schedules share.
 
+use schism_faults::kinds::{Clock, FaultKindId, Messages, OneWay};
+use schism_faults::nemesis::Nemesis;
+use schism_faults::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_scenario::{RunSettings, Scenario, SwarmConfig, WorkloadConfig};
-use schism_sim::fault::kinds::{Clock, FaultKindId, Messages, OneWay};
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism_trace::{HostId, MessageKind};
 use std::ops::Range;
 use std::sync::LazyLock;

@@ -3,10 +3,10 @@
 use crate::failure::Failure;
 use crate::scenario_builder::{BASE, RESTART_MS, ScenarioBuilder, Schedule};
 use crate::tested_system::{TestedSystem, run_in_parallel};
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::kinds::PowerLoss;
 use schism_run::RunOutcome;
 use schism_scenario::Scenario;
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::kinds::PowerLoss;
 
 /// The number of consecutive writes and syncs that are interrupted. They span a few appends and a snapshot.
 const INTERRUPTED_OPERATIONS: u64 = 16;
@@ -82,6 +82,15 @@ pub fn check_schedules(
     schedules: &[Schedule],
     system: &dyn TestedSystem,
     holds: impl Fn(&RunOutcome) -> bool,
+) -> Result<Vec<RunOutcome>, Failure> {
+    // Generic code would be compiled again, and optimized, in each test that calls this.
+    run_schedules(schedules, system, &holds)
+}
+
+fn run_schedules(
+    schedules: &[Schedule],
+    system: &dyn TestedSystem,
+    holds: &dyn Fn(&RunOutcome) -> bool,
 ) -> Result<Vec<RunOutcome>, Failure> {
     let results = run_in_parallel(schedules, |schedule| system.run(schedule));
 

@@ -47,9 +47,19 @@ pub fn config(cases: u32) -> ProptestConfig {
 /// Panics if `config` has no fixed seed, or if `strategy` generates other cases when it gets that seed again.
 pub fn check_property(
     config: ProptestConfig,
-    strategy: impl Strategy<Value = Case>,
+    strategy: BoxedStrategy<Case>,
     system: &dyn TestedSystem,
     holds: impl Fn(&RunOutcome) -> bool,
+) -> Result<Coverage, Failure> {
+    // Generic code would be compiled again, and optimized, in each test that calls this.
+    search_cases(config, strategy, system, &holds)
+}
+
+fn search_cases(
+    config: ProptestConfig,
+    strategy: BoxedStrategy<Case>,
+    system: &dyn TestedSystem,
+    holds: &dyn Fn(&RunOutcome) -> bool,
 ) -> Result<Coverage, Failure> {
     // `list_cases` and the search must get the same seed.
     assert!(
@@ -69,7 +79,7 @@ pub fn check_property(
     }
 
     let search = RefCell::new(Search {
-        holds: &holds,
+        holds,
         tried: 0,
         coverage: Coverage::new(&excluded),
         last_reasons: Vec::new(),
@@ -196,7 +206,7 @@ impl Search<'_> {
 }
 
 /// Returns every case that a runner with `config` may try, in order. Persisted failures come first.
-fn list_cases<S: Strategy>(config: &ProptestConfig, strategy: &S) -> Vec<S::Value> {
+fn list_cases(config: &ProptestConfig, strategy: &BoxedStrategy<Case>) -> Vec<Case> {
     let config = ProptestConfig {
         cases: config.cases + config.max_global_rejects,
         ..config.clone()

@@ -2,9 +2,9 @@
 
 use super::error::EnvironmentError;
 use super::stderr_capture::{ProcessExit, describe_simulated_exit};
+use schism_faults::topology::{SiteSpec, Topology};
 use schism_linux::{Child, Command, PipeReader, PipeWriter};
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::host::Host;
 use schism_sim::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
 use std::cell::RefCell;

@@ -4,7 +4,7 @@
 //! The load balancer therefore directs a write to any node that has had none for a while. Like a real one, it skips the nodes
 //! that would fail a health check. It asks the simulator for that, so that health checks add no messages to a run.
 
-use schism_sim::fault::active_faults::ProcessState;
+use schism_faults::active_faults::ProcessState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, HostSet};

@@ -6,8 +6,8 @@
 
 use super::shared_state::{MemberAbsence, SharedClientState};
 use crate::systems::{MembershipChange, ReconfigureRequest, ReconfigureResult};
-use schism_sim::fault::effect::Members;
-use schism_sim::fault::schedule::FaultSubject;
+use schism_faults::effect::Members;
+use schism_faults::schedule::FaultSubject;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, HostSet};

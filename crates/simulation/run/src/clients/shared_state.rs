@@ -7,7 +7,7 @@ use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
 use schism_checks::history::{History, Operation};
-use schism_sim::fault::topology::Topology;
+use schism_faults::topology::Topology;
 use schism_sim::sim::SimulationSpec;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{HostId, HostSet};

@@ -3,8 +3,8 @@
 use crate::verdict::outcome::CompletedRun;
 use schism_checks::history::Operation;
 use schism_checks::leader_tenures;
+use schism_faults::schedule::FaultKind;
 use schism_scenario::{Measurement, SystemProfile};
-use schism_sim::fault::schedule::FaultKind;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use std::time::Duration;

@@ -5,9 +5,9 @@
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
 use schism_checks::history::History;
+use schism_faults::active_faults::ActiveFaults;
+use schism_faults::schedule::FaultKind;
 use schism_scenario::CoveragePoint;
-use schism_sim::fault::active_faults::ActiveFaults;
-use schism_sim::fault::schedule::FaultKind;
 use schism_sim::sim::SimulationSpec;
 use schism_trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! The start and end times of a run's faults, extracted from its trace.
 
-use schism_sim::fault::topology::RoleHolders;
+use schism_faults::topology::RoleHolders;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, Trace};
 use std::collections::BTreeMap;

@@ -3,11 +3,11 @@
 
 use crate::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
+use schism_faults::active_faults::affected_links;
+use schism_faults::message_chaos::MessageFaultKind;
+use schism_faults::schedule::FaultKind;
 use schism_scenario::CoveragePoint;
 use schism_sim::executor::process_table::StorageFailure;
-use schism_sim::fault::active_faults::affected_links;
-use schism_sim::fault::message_chaos::MessageFaultKind;
-use schism_sim::fault::schedule::FaultKind;
 use schism_trace::{DropReason, EventKind, HostId, HostSet, MessageKind, Role};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -10,7 +10,7 @@
 use super::fault_spans::fault_spans;
 use crate::verdict::outcome::WriteOutage;
 use schism_checks::history::History;
-use schism_sim::fault::schedule::{FaultSchedule, Origin};
+use schism_faults::schedule::{FaultSchedule, Origin};
 use schism_trace::Trace;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use std::ops::Range;
@@ -107,8 +107,8 @@ impl WriteTimes {
 mod tests {
     use super::*;
     use schism_checks::history::{Operation, OperationStatus};
-    use schism_sim::fault::kinds::Crash;
-    use schism_sim::fault::schedule::{Fault, Target};
+    use schism_faults::kinds::Crash;
+    use schism_faults::schedule::{Fault, Target};
     use schism_trace::kv::{Key, Op, Response};
     use schism_trace::{Event, EventKind, HostId};
 

@@ -14,10 +14,10 @@ pub(crate) mod target_and_checker;
 pub mod typed_rows;
 
 use schism_checks::history::Operation;
+use schism_faults::effect::Members;
 use schism_scenario::{BootstrapPolicy, RunSettings};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::NodePanic;
-use schism_sim::fault::effect::Members;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::rpc_transport::RpcError;
 use schism_trace::kv::{Command, Key, Op, Response, Value};

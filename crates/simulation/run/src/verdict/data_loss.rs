@@ -4,7 +4,7 @@
 //! administrator has replaced it. That is no failure of liveness, but it never excuses a failure of safety.
 
 use super::node_events::{start_times, targets};
-use schism_sim::fault::kinds::FaultKind;
+use schism_faults::kinds::FaultKind;
 use schism_sim::sim::{SimOutput, SimulationSpec};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};

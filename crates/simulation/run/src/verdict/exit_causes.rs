@@ -4,8 +4,8 @@ use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times, target
 use crate::clients::MemberAbsence;
 use crate::metrics::fault_spans::fault_spans;
 use schism_checks::history::{History, Operation};
+use schism_faults::kinds::FaultKind;
 use schism_sim::executor::process_table::NodeExit;
-use schism_sim::fault::kinds::FaultKind;
 use schism_sim::sim::{SimOutput, SimulationSpec};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind};

@@ -1,7 +1,7 @@
 //! Finds the events of a node that several checks need: its starts, its disk errors, and the faults that target it.
 
-use schism_sim::fault::effect::TargetResolver;
-use schism_sim::fault::kinds::FaultKind;
+use schism_faults::effect::TargetResolver;
+use schism_faults::kinds::FaultKind;
 use schism_sim::sim::{SimOutput, SimulationSpec};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet};

@@ -15,7 +15,7 @@ use schism_checks::liveness_after_faults::{self, LivenessParams, LivenessReport,
 use schism_checks::majority_availability::{self, ConnectedMajority, ConnectedMajorityParams};
 use schism_checks::raft::reconfiguration::{self, ReconfigurationParams};
 use schism_checks::{Certificate, CheckName, Violation};
-use schism_sim::fault::kinds::FaultKind;
+use schism_faults::kinds::FaultKind;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{EventKind, HostId};
 use std::borrow::Cow;

@@ -11,8 +11,8 @@
 
 use crate::ScriptedOp;
 use crate::name_suggestions::allowed_names_help;
-use schism_sim::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
-use schism_sim::fault::topology::Topology;
+use schism_faults::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_faults::topology::Topology;
 use schism_trace::kv::{Key, Op};
 use schism_trace::{AttemptId, HostId, MessageKind};
 use std::fmt::Write;

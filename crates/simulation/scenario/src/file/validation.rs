@@ -6,13 +6,11 @@ use crate::{
     AvailabilityBound, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig,
     SystemExpectation, TimingConfig, size_limits,
 };
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::schedule::{Fault, Target};
-use schism_sim::fault::schedule_validation::{
-    ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
-};
-use schism_sim::fault::timeline::max_flap_transitions;
-use schism_sim::fault::topology::{ParsedTarget, Topology};
+use schism_faults::nemesis::Nemesis;
+use schism_faults::schedule::{Fault, Target};
+use schism_faults::schedule_validation::{ScheduleError, validate_message_chaos, validate_schedule as validate_faults};
+use schism_faults::timeline::max_flap_transitions;
+use schism_faults::topology::{ParsedTarget, Topology};
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -9,14 +9,14 @@ use super::seed_configuration::{AS_WRITTEN_INTERVAL, SeedConfiguration, Setting}
 use super::swarm_testing::sample_shape;
 use crate::client_script::COLD_INTERVAL;
 use crate::{ClientBehaviour, RunSpec, Scenario, ScenarioError, SwarmConfig, SystemProfile, WorkloadConfig};
-use schism_sim::fault::kinds::{
+use schism_faults::kinds::{
     Clock, CorruptFile, Crash, FaultKind, FaultKindId, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
 };
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::nemesis_ranges::NemesisRanges;
-use schism_sim::fault::pattern::FaultPattern;
-use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::{Fault, MessageChaos, Origin, Target, Trigger, TriggerEvent};
+use schism_faults::nemesis::Nemesis;
+use schism_faults::nemesis_ranges::NemesisRanges;
+use schism_faults::pattern::FaultPattern;
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::schedule::{Fault, MessageChaos, Origin, Target, Trigger, TriggerEvent};
 use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
 use schism_trace::time::DurationExt;
 use std::time::Duration;

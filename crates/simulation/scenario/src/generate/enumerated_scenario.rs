@@ -6,9 +6,9 @@ use crate::{
     ClientBehaviour, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, SiteConfig,
     SystemProfile,
 };
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::pattern::PatternSchedule;
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::pattern::PatternSchedule;
 
 /// The number of operations of each client in one failover time.
 const OPERATIONS_PER_FAILOVER: usize = 3;

@@ -2,9 +2,9 @@
 
 use crate::size_limits::MAX_FAULTS;
 use crate::{Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, client_script};
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::pattern::PatternSchedule;
-use schism_sim::fault::schedule::Fault;
+use schism_faults::nemesis::Nemesis;
+use schism_faults::pattern::PatternSchedule;
+use schism_faults::schedule::Fault;
 
 /// The time for which a fault pattern waits for an election, as a multiple of the maximum election timeout.
 const PATTERN_WAIT_ELECTION_TIMEOUTS: u64 = 4;

@@ -6,9 +6,9 @@
 use super::adaptive_sampling::{IsolationScope, outage};
 use super::materialize::materialize;
 use crate::{ClientBehaviour, DisplayNames, RunSpec, Scenario, ScenarioError, SiteConfig, SystemProfile, TimingConfig};
-use schism_sim::fault::kinds::{Crash, FaultKindId};
-use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::Fault;
+use schism_faults::kinds::{Crash, FaultKindId};
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::schedule::Fault;
 
 /// The seed of [`MeasurementRun::Latency`]. No sweep or replacement gets this far from 0.
 const FIRST_SEED: u64 = 9_000_000_000_000_000_000;

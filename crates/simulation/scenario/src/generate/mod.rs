@@ -23,8 +23,8 @@ pub use system_profile::SystemProfile;
 
 use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError};
 use materialize::materialize;
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::schedule::Origin;
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::schedule::Origin;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 

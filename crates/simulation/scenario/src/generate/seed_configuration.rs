@@ -6,7 +6,7 @@
 
 use crate::{MeasurementRun, SystemProfile};
 use rand::seq::{IndexedRandom, SliceRandom};
-use schism_sim::fault::kinds::FaultKindId;
+use schism_faults::kinds::FaultKindId;
 use schism_trace::rng::{self, RngStream};
 use std::collections::BTreeSet;
 

@@ -9,12 +9,12 @@
 //! under test.
 
 use crate::{RunSettings, Scenario, SiteConfig};
-use schism_sim::fault::definition::NemesisPolicy;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::nemesis_ranges::NemesisRanges;
-use schism_sim::fault::sampler::FaultParameterSampler;
-use schism_sim::fault::schedule::MessageChaos;
+use schism_faults::definition::NemesisPolicy;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::nemesis::Nemesis;
+use schism_faults::nemesis_ranges::NemesisRanges;
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::schedule::MessageChaos;
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
@@ -320,7 +320,7 @@ fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultParame
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_sim::fault::schedule_validation::validate_schedule;
+    use schism_faults::schedule_validation::validate_schedule;
     use std::collections::BTreeSet;
 
     fn swarm_scenario() -> Scenario {

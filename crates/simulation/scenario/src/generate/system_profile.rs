@@ -2,7 +2,7 @@
 
 use crate::FaultAssumptions;
 use schism_checks::CheckName;
-use schism_sim::fault::kinds::FaultKindId;
+use schism_faults::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -6,7 +6,7 @@
 use super::candidate_search::edited;
 use super::time_reductions::{remove_interval, truncate};
 use crate::RunSpec;
-use schism_sim::fault::schedule::Fault;
+use schism_faults::schedule::Fault;
 use schism_trace::HostId;
 use std::ops::Range;
 

@@ -4,7 +4,7 @@ use super::candidate_search::ShrinkSearch;
 use super::{FaultNecessity, list_reductions};
 use crate::RunSpec;
 use crate::shrink::Failure;
-use schism_sim::fault::format;
+use schism_faults::format;
 
 /// The maximum number of message faults that the necessity table lists individually. If there are more, they are
 /// combined into one row to keep the table readable.

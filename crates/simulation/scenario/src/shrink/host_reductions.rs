@@ -1,10 +1,10 @@
 //! Reductions that remove nodes, sites and clients, and renumber references to the remaining ones.
 
 use crate::{RunSpec, ScriptedOp};
-use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::schedule::{Fault, Target};
-use schism_sim::fault::target_remapping::RemainingHosts;
-use schism_sim::fault::topology::Topology;
+use schism_faults::message_chaos::MessageFault;
+use schism_faults::schedule::{Fault, Target};
+use schism_faults::target_remapping::RemainingHosts;
+use schism_faults::topology::Topology;
 use schism_trace::HostId;
 
 pub(super) fn node_count(spec: &RunSpec) -> usize {

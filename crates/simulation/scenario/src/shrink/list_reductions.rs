@@ -3,9 +3,9 @@
 use super::candidate_search::edited;
 use crate::size_limits::MAX_TITLE_CHARS;
 use crate::{RunSpec, ScriptedOp};
-use schism_sim::fault::definition::FaultFamily;
-use schism_sim::fault::pattern::PatternSchedule;
-use schism_sim::fault::schedule::MessageChaos;
+use schism_faults::definition::FaultFamily;
+use schism_faults::pattern::PatternSchedule;
+use schism_faults::schedule::MessageChaos;
 use schism_trace::kv::{Key, Op};
 use std::collections::BTreeSet;
 

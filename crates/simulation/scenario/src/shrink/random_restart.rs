@@ -11,7 +11,7 @@
 use super::host_reductions::without_idle_clients;
 use super::list_reductions::{with_reliable_network, without_message_faults};
 use crate::RunSpec;
-use schism_sim::fault::schedule::Fault;
+use schism_faults::schedule::Fault;
 use schism_trace::rng;
 use std::ops::Range;
 

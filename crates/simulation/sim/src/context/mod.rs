@@ -7,10 +7,10 @@
 pub mod event_recorder;
 mod livelock_detection;
 
-use crate::fault::active_faults::ActiveFaults;
-use crate::fault::schedule::{FaultSubject, IneffectiveFault};
 use crate::mutex::lock;
 use event_recorder::EventRecorder;
+use schism_faults::active_faults::ActiveFaults;
+use schism_faults::schedule::{FaultSubject, IneffectiveFault};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;

@@ -2,10 +2,10 @@
 
 use super::pause_gate::PauseGate;
 use crate::context::RunContext;
-use crate::fault::combined_effects::ProcessState;
-use crate::fault::effect::ElectionFault;
 use crate::mutex::lock;
 use rand::Rng;
+use schism_faults::combined_effects::ProcessState;
+use schism_faults::effect::ElectionFault;
 use schism_trace::rng::{self, RngStream};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet};

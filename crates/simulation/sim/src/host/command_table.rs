@@ -1,6 +1,6 @@
 //! The operator's commands that each node accepts, and their results so far.
 
-use crate::fault::schedule::{FaultSubject, IneffectiveFault};
+use schism_faults::schedule::{FaultSubject, IneffectiveFault};
 use schism_trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{mpsc, oneshot};

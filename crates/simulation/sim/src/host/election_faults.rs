@@ -3,9 +3,9 @@
 use super::operator_commands::TRANSFER_LEADERSHIP;
 use super::sim_state::SimState;
 use super::{Host, SimStateAccess};
-use crate::fault::effect::ElectionFault;
-use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
+use schism_faults::effect::ElectionFault;
+use schism_faults::schedule::FaultSubject;
 use schism_trace::HostId;
 use tokio::sync::mpsc;
 

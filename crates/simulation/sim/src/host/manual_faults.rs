@@ -7,15 +7,15 @@
 
 use super::sim_state::SimState;
 use crate::executor::process_table::ProcessStateChange;
-use crate::fault::active_faults::ActiveFaults;
-use crate::fault::combined_effects::ProcessState;
-use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::{Command, CrashProcess, PauseProcess};
-use crate::fault::schedule::{Fault, FaultKind, FaultSubject};
-use crate::fault::schedule_validation::ScheduleError;
-use crate::fault::timeline::{FaultTransition, TransitionKind};
-use crate::fault::topology::{RoleHolders, TargetRole};
 use crate::mutex::lock;
+use schism_faults::active_faults::ActiveFaults;
+use schism_faults::combined_effects::ProcessState;
+use schism_faults::effect::TargetResolver;
+use schism_faults::kinds::{Command, CrashProcess, PauseProcess};
+use schism_faults::schedule::{Fault, FaultKind, FaultSubject};
+use schism_faults::schedule_validation::ScheduleError;
+use schism_faults::timeline::{FaultTransition, TransitionKind};
+use schism_faults::topology::{RoleHolders, TargetRole};
 use schism_trace::{EventKind, HostId, HostSet};
 
 impl SimState {

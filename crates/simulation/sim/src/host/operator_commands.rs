@@ -3,8 +3,8 @@
 use super::command_table::{CommandRequest, CommandServer};
 use super::sim_state::SimState;
 use super::{Host, SimStateAccess};
-use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
+use schism_faults::schedule::FaultSubject;
 use schism_trace::{EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -2,10 +2,10 @@
 
 use super::sim_state::SimState;
 use super::{Host, SimStateAccess};
-use crate::fault::combined_effects::ProcessState;
-use crate::fault::kinds::FaultKindId;
-use crate::fault::schedule::FaultSubject;
 use crate::mutex::lock;
+use schism_faults::combined_effects::ProcessState;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::schedule::FaultSubject;
 use schism_trace::HostId;
 use tokio::sync::watch;
 

@@ -1,7 +1,7 @@
 //! Assignment of keys to messages, and the delivery decision for each key.
 
-use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
-use crate::fault::schedule::MessageChaos;
+use schism_faults::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
+use schism_faults::schedule::MessageChaos;
 use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 use std::time::Duration;

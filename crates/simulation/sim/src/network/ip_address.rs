@@ -1,6 +1,6 @@
 //! The IPv4 address of each host, for protocols whose messages carry one.
 
-use crate::fault::topology::Topology;
+use schism_faults::topology::Topology;
 use schism_trace::HostId;
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -29,8 +29,8 @@
 //! This module is independent of simulators, clocks and tasks. The caller supplies the time, the link state and the
 //! delivery decision, so a link can also be driven in real time.
 
-use crate::fault::active_faults::{LinkState, LinkStatus};
-use crate::fault::message_chaos::DeliveryDecision;
+use schism_faults::active_faults::{LinkState, LinkStatus};
+use schism_faults::message_chaos::DeliveryDecision;
 use schism_trace::DropReason;
 use schism_trace::time::TrueTime;
 use serde::{Deserialize, Serialize};

@@ -7,9 +7,9 @@ use super::link_model::{ConnectionId, DeliveryPolicy, DirectedLink, LinkEffect, 
 use super::message::{MessageMeta, SentMessage};
 use super::protocol_message::ProtocolMessage;
 use crate::context::RunContext;
-use crate::fault::active_faults::LinkState;
-use crate::fault::message_chaos::DeliveryDecision;
 use crate::mutex::lock;
+use schism_faults::active_faults::LinkState;
+use schism_faults::message_chaos::DeliveryDecision;
 use schism_trace::time::TrueTime;
 use schism_trace::{HostId, MessageId, MessageKind};
 use std::future::Future;

@@ -1,7 +1,7 @@
 //! The description of a message, which is the same for all protocols.
 
 use super::link_model::LinkEffect;
-use crate::fault::message_chaos::DeliveryDecision;
+use schism_faults::message_chaos::DeliveryDecision;
 use schism_trace::{DropReason, EventKind, HostId, MessageId, MessageKind};
 use std::time::Duration;
 

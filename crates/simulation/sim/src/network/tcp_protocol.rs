@@ -12,8 +12,8 @@ use super::stream_table::{Payload, SharedConnection, TcpPacket, Timer};
 use super::tcp_endpoint::{
     Connection, Endpoint, EndpointState, LastSegment, PACKET_BYTES, ReceivedSegment, Side, Stall,
 };
-use crate::fault::active_faults::ProcessState;
 use crate::mutex::lock;
+use schism_faults::active_faults::ProcessState;
 use schism_trace::time::TrueTime;
 use schism_trace::{HostId, MessageKind, rng};
 use std::collections::VecDeque;

@@ -2,13 +2,13 @@
 //!
 //! A pattern observes only what any service reveals: messages, responses to clients, and roles if it reports them.
 
-use crate::fault::kinds::{Crash, FaultKindId};
-use crate::fault::pattern::PatternSchedule;
-use crate::fault::schedule::{Fault, FaultKind, Origin, Target};
-use crate::fault::timeline::{FaultTransition, TransitionKind};
-use crate::fault::topology::Topology;
-use crate::fault::trigger::TriggerEvent;
 use crate::host::sim_state::SimState;
+use schism_faults::kinds::{Crash, FaultKindId};
+use schism_faults::pattern::PatternSchedule;
+use schism_faults::schedule::{Fault, FaultKind, Origin, Target};
+use schism_faults::timeline::{FaultTransition, TransitionKind};
+use schism_faults::topology::Topology;
+use schism_faults::trigger::TriggerEvent;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role, rng};
 use std::cell::{Cell, RefCell};

@@ -3,9 +3,9 @@
 use super::pattern_context::{PatternContext, RESOLUTION};
 use super::simulation_spec::SimulationSpec;
 use super::{pattern_steps, phase_steps};
-use crate::fault::sampler::FaultParameterSampler;
-use crate::fault::timeline::FaultTransition;
 use crate::host::sim_state::SimState;
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::timeline::FaultTransition;
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use std::pin::Pin;

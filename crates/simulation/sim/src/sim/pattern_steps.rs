@@ -9,10 +9,10 @@ mod raft_rules;
 mod random_sequence;
 
 use super::pattern_context::{FaultGuard, PatternContext};
-use crate::fault::kinds::{Crash, DiskErrors, Hold, Isolate, Latency, Messages, OneWay, Pause, PowerLoss, SlowDisk};
-use crate::fault::pattern::FaultPattern;
-use crate::fault::sampler::FaultParameterSampler;
-use crate::fault::schedule::{MessageChaos, Target};
+use schism_faults::kinds::{Crash, DiskErrors, Hold, Isolate, Latency, Messages, OneWay, Pause, PowerLoss, SlowDisk};
+use schism_faults::pattern::FaultPattern;
+use schism_faults::sampler::FaultParameterSampler;
+use schism_faults::schedule::{MessageChaos, Target};
 use schism_trace::{Event, EventKind, HostId};
 use std::time::Duration;
 
@@ -283,12 +283,9 @@ impl Steps<'_, '_> {
             duplicate_ppm: 200_000,
             ..reordering
         };
-        let _duplicates = self.context.inject(Messages {
-            from: all_nodes,
-            to: Vec::new(),
-            kinds: Vec::new(),
-            chaos: reordering_and_duplication,
-        });
+        let _duplicates = self
+            .context
+            .inject(Messages::between(all_nodes, Vec::new(), reordering_and_duplication));
 
         self.sleep_random([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;
         self.context.wait_for_write_ack(None).await;
@@ -426,7 +423,9 @@ impl Steps<'_, '_> {
             let fault = if is_slow {
                 self.context.inject(SlowDisk { target, extra_ms })
             } else {
-                self.context.inject(DiskErrors { target, at_operation })
+                let mut errors = DiskErrors::new(target);
+                errors.at_operation = at_operation;
+                self.context.inject(errors)
             };
             faults.push(fault);
         }
@@ -576,11 +575,9 @@ impl<'a> Steps<'a, '_> {
     /// Takes power from `node`. A power loss at a disk operation tears writes, and half of the others do.
     fn power_off(&mut self, node: HostId, at_operation: Option<u64>) -> FaultGuard<'a> {
         let torn = at_operation.is_some() || self.sampler.one_in(2);
-        self.context.inject(PowerLoss {
-            torn,
-            at_operation,
-            ..PowerLoss::new(self.target(node))
-        })
+        let mut power_loss = PowerLoss::new(self.target(node)).with_torn_writes(torn);
+        power_loss.at_operation = at_operation;
+        self.context.inject(power_loss)
     }
 
     fn power_off_all(&mut self, nodes: Vec<HostId>, at_operation: Option<u64>) -> Vec<FaultGuard<'a>> {

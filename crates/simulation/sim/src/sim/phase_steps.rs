@@ -1,9 +1,9 @@
-//! Runs the phases of an [enumerated schedule](crate::fault::enumeration).
+//! Runs the phases of an [enumerated schedule](schism_faults::enumeration).
 
 use super::pattern_context::PatternContext;
-use crate::fault::enumeration::Connectivity;
-use crate::fault::kinds::{Crash, FaultKind, OneWay, Partition};
-use crate::fault::schedule::Target;
+use schism_faults::enumeration::Connectivity;
+use schism_faults::kinds::{Crash, FaultKind, OneWay, Partition};
+use schism_faults::schedule::Target;
 use schism_trace::HostId;
 use std::time::Duration;
 

@@ -2,12 +2,12 @@
 
 use super::simulation_spec::SimulatorKind;
 use crate::executor::process_table::{NodeExit, NodePanic, SimulatorLimits};
-use crate::fault::message_chaos::MessageFault;
-use crate::fault::schedule::{Fault, FaultSchedule, IneffectiveFault};
 use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
 use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::SimState;
+use schism_faults::message_chaos::MessageFault;
+use schism_faults::schedule::{Fault, FaultSchedule, IneffectiveFault};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, Trace};
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ pub enum SimulationError {
     NotDeterministic,
     /// The schedule does not fit the topology.
     #[error(transparent)]
-    Schedule(#[from] crate::fault::active_faults::ScheduleError),
+    Schedule(#[from] schism_faults::active_faults::ScheduleError),
     /// The run exceeded the event limit.
     #[error(
         "the run exceeded the limit of {} events after {after_s} of {duration_s} simulated seconds; use a shorter run, \

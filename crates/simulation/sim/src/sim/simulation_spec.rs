@@ -1,10 +1,10 @@
 //! The specification of a simulation, as plain data.
 
-use crate::fault::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
-use crate::fault::message_chaos::MessageFault;
-use crate::fault::pattern::PatternSchedule;
-use crate::fault::schedule::{FaultSchedule, MessageChaos};
 use schism_disk::crash_model::CrashModel;
+use schism_faults::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
+use schism_faults::message_chaos::MessageFault;
+use schism_faults::pattern::PatternSchedule;
+use schism_faults::schedule::{FaultSchedule, MessageChaos};
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};

@@ -3,13 +3,13 @@
 //! The events of an instant are examined after that instant has ended. If several events match a trigger, the earliest
 //! one is used, ordered by time, host and sequence number.
 
-use crate::fault::executed_schedule::{self, TriggerFiring};
-use crate::fault::schedule::{Fault, FaultSchedule, Trigger};
-use crate::fault::schedule_validation::validate_schedule;
-use crate::fault::topology::Topology;
-use crate::fault::trigger::TriggerEvent;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use schism_faults::executed_schedule::{self, TriggerFiring};
+use schism_faults::schedule::{Fault, FaultSchedule, Trigger};
+use schism_faults::schedule_validation::validate_schedule;
+use schism_faults::topology::Topology;
+use schism_faults::trigger::TriggerEvent;
 use schism_trace::rng;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId};

@@ -7,11 +7,11 @@ use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, 
 use super::replica::{Completion, Replica};
 use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
 use super::{RaftRsNodeConfig, RaftRsVariant, StateMachineSlot, commit_by_counting};
+use schism_faults::effect::ElectionFault;
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_run::systems::MembershipChange;
-use schism_sim::fault::effect::ElectionFault;
 use schism_sim::host::Host;
 use schism_trace::kv::{Op, Response};
 use schism_trace::postcard_encoding::encode;

@@ -6,8 +6,8 @@ use super::pending_requests::ResponseSender;
 use super::replica::Replica;
 use super::trace_recorder::host_id;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
+use schism_faults::effect::Members;
 use schism_run::systems::ReconfigureResult;
-use schism_sim::fault::effect::Members;
 use schism_trace::postcard_encoding::encode;
 use schism_trace::{HostId, HostSet};
 

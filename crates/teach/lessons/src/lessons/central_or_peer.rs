@@ -18,8 +18,8 @@ use super::simulation_helpers::{
     LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, span_from_secs, timed_fault,
 };
 use hyper::StatusCode;
+use schism_faults::schedule::Fault;
 use schism_run::RunError;
-use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_trace::rng;
 use schism_trace::time::ScenarioTime;

@@ -16,10 +16,10 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::Period;
 use schism_designs::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
+use schism_faults::schedule::Fault;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_run::{CompletedRun, RunError, System, generate};
 use schism_scenario::{RunSpec, Scenario, SiteConfig};
-use schism_sim::fault::schedule::Fault;
 use schism_trace::kv::Op;
 use serde::{Deserialize, Serialize};
 

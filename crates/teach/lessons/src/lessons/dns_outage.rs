@@ -16,10 +16,10 @@ use super::simulation_helpers::{
     Period, assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng,
 };
 use rand::RngExt;
+use schism_faults::kinds::{Latency, Partition};
+use schism_faults::schedule::{Fault, Target};
 use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
-use schism_sim::fault::kinds::{Latency, Partition};
-use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::host::Host;
 use schism_sim::network::ip_address::host_address;
 use schism_trace::time::{DurationExt, ScenarioTime};

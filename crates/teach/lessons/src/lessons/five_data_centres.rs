@@ -16,11 +16,11 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::{Period, timed_fault};
 use schism_checks::history::OperationStatus;
+use schism_faults::kinds::Crash;
+use schism_faults::schedule::{Fault, Target};
 use schism_kv::RAFT;
 use schism_run::{CompletedRun, RunError, generate};
 use schism_scenario::{RunSpec, Scenario, SiteConfig};
-use schism_sim::fault::kinds::Crash;
-use schism_sim::fault::schedule::{Fault, Target};
 use serde::{Deserialize, Serialize};
 
 const FRANKFURT: &str = "leader-in-frankfurt";

@@ -19,8 +19,8 @@ use super::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, 
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{packet_loss, sleep_until, span_from_millis, time_from_secs};
+use schism_faults::schedule::Fault;
 use schism_run::RunError;
-use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};

@@ -4,12 +4,12 @@
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
 use schism_designs::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
+use schism_faults::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
+use schism_faults::schedule::{Fault, Target};
 use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_scenario::{
     FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
 };
-use schism_sim::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
-use schism_sim::fault::schedule::{Fault, Target};
 use schism_trace::kv::{Key, Op};
 use schism_trace::time::ScenarioTime;
 

@@ -5,11 +5,11 @@
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
+use schism_faults::active_faults::{SiteHosts, Topology};
+use schism_faults::kinds::{Isolate, Messages};
+use schism_faults::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
 use schism_run::RunError;
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::fault::active_faults::{SiteHosts, Topology};
-use schism_sim::fault::kinds::{Isolate, Messages};
-use schism_sim::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::{self, simulate};
 use schism_trace::rng::{self, RngStream};

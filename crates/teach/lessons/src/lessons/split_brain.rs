@@ -13,11 +13,11 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism_checks::history::{Operation, OperationStatus};
+use schism_faults::kinds::Crash;
+use schism_faults::schedule::{Fault, Target};
 use schism_report::slides::RunState;
 use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_scenario::{RunSpec, ScriptedOp, SiteConfig};
-use schism_sim::fault::kinds::Crash;
-use schism_sim::fault::schedule::{Fault, Target};
 use schism_trace::Role;
 use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};

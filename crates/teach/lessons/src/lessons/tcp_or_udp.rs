@@ -17,9 +17,9 @@ use super::simulation_helpers::{
 };
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
+use schism_faults::schedule::Fault;
 use schism_report::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_run::RunError;
-use schism_sim::fault::schedule::Fault;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};

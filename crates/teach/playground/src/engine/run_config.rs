@@ -2,11 +2,11 @@
 
 use super::error::EngineError;
 use super::site_edit::replace_sites;
+use schism_faults::schedule::Fault;
+use schism_faults::timeline::max_flap_transitions;
 use schism_kv::RAFT;
 use schism_run::{System, generate};
 use schism_scenario::{Recording, Requirements, RunInput, RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig};
-use schism_sim::fault::schedule::Fault;
-use schism_sim::fault::timeline::max_flap_transitions;
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op};
 use schism_trace::rng::seed_range::{SeedError, parse_seed};

@@ -3,12 +3,12 @@
 use super::report_trait::Report;
 use schism_checks::leader_tenures::tenures;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::schedule::{FaultKind, Target};
 use schism_report::html_page::{escape_html, render_partitions};
 use schism_report::terminal_style::Highlight;
 use schism_report::text::TextBuilder;
 use schism_report::text_table::{Column, TextCell, format_rows};
 use schism_run::CompletedRun;
-use schism_sim::fault::schedule::{FaultKind, Target};
 use serde::Serialize;
 
 const SPLIT_BRAIN: &str = "split-brain";

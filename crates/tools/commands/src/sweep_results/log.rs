@@ -6,11 +6,11 @@
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
+use schism_faults::enumeration::ScheduleBound;
 use schism_run::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
 use schism_search::sweep::REPLACEMENT_OFFSET;
-use schism_sim::fault::enumeration::ScheduleBound;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
 use schism_trace::rng::seed_range::{SeedRange, SeedShard};

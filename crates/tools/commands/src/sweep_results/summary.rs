@@ -3,11 +3,11 @@
 use super::log::{AbortedSeed, LogHeader};
 use crate::CommandStatus;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::enumeration::ScheduleBound;
+use schism_faults::kinds::FaultKindId;
 use schism_run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
 use schism_scenario::CoveragePoint;
 use schism_search::sweep::{SeedReport, SeedTally, TallyRule};
-use schism_sim::fault::enumeration::ScheduleBound;
-use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::time::DurationExt;
 use serde::Serialize;

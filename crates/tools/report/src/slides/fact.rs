@@ -3,9 +3,9 @@
 use crate::slides::error::{SlideError, find_name};
 use crate::slides::run_state::{NodeState, RunState};
 use schism_checks::history::Operation;
+use schism_faults::active_faults::affected_links;
 use schism_run::CompletedRun;
 use schism_scenario::name_suggestions::allowed_names_help;
-use schism_sim::fault::active_faults::affected_links;
 use schism_trace::kv::{Key, Response};
 use schism_trace::{HostId, Role};
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! The state of a run at one time, reconstructed from its trace.
 
-use schism_sim::fault::topology::RoleHolders;
+use schism_faults::topology::RoleHolders;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, KeyScope, Role, Trace};

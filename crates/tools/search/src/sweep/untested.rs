@@ -1,8 +1,8 @@
 //! Collects the checks and the kinds of fault that no seed has tested.
 
 use schism_checks::CheckName;
+use schism_faults::kinds::FaultKindId;
 use schism_run::{PropertyStatus, RunOutcome};
-use schism_sim::fault::kinds::FaultKindId;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt::Display;

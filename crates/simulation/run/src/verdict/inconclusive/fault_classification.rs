@@ -4,10 +4,10 @@ use super::fault_status::{Cause, FaultEvidence, FaultResult, FaultStatus};
 use super::inapplicable_faults::ObservedFeatures;
 use super::no_effect_faults;
 use super::unexercised_faults::ExerciseCheck;
+use schism_faults::definition::FaultFamily;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::schedule::{Fault, FaultSubject, Origin, TriggerEvent};
 use schism_scenario::{FaultRule, SkippedFault};
-use schism_sim::fault::definition::FaultFamily;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::schedule::{Fault, FaultSubject, Origin, TriggerEvent};
 use schism_sim::sim::SimOutput;
 use std::collections::BTreeMap;
 

@@ -10,8 +10,8 @@
 
 use super::fault_status::{Cause, FaultResult, FaultStatus};
 use super::reason::{InconclusiveReason, UnmetRequirement};
+use schism_faults::schedule::Origin;
 use schism_scenario::{FaultRule, Requirements};
-use schism_sim::fault::schedule::Origin;
 
 const NO_FAULT_MESSAGE: &str =
     "no fault was tested: the nemesis has started none; give it more time, or more kinds of fault";
@@ -112,7 +112,7 @@ mod tests {
     use Cause::*;
     use Origin::*;
     use UnmetRequirement::{FaultEffective, FaultExercised, RoleReported};
-    use schism_sim::fault::kinds::FaultKindId;
+    use schism_faults::kinds::FaultKindId;
 
     const TESTED: Option<Cause> = None;
 

@@ -2,9 +2,9 @@
 
 use crate::systems::SystemCapabilities;
 use schism_checks::history::History;
+use schism_faults::kinds::FaultKindId;
+use schism_faults::schedule::Origin;
 use schism_scenario::RunSpec;
-use schism_sim::fault::kinds::FaultKindId;
-use schism_sim::fault::schedule::Origin;
 use schism_sim::sim::{SimOutput, SimulationSpec};
 use std::collections::BTreeMap;
 

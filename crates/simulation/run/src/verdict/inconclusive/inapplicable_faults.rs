@@ -7,10 +7,10 @@
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use schism_checks::history::Operation;
-use schism_sim::fault::active_faults::affected_links;
-use schism_sim::fault::kinds::{FaultKind, FaultKindId};
-use schism_sim::fault::schedule::MessageChaos;
-use schism_sim::fault::topology::TargetRole;
+use schism_faults::active_faults::affected_links;
+use schism_faults::kinds::{FaultKind, FaultKindId};
+use schism_faults::schedule::MessageChaos;
+use schism_faults::topology::TargetRole;
 use schism_trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeSet;
 

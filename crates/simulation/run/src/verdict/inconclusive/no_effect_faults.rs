@@ -5,10 +5,10 @@
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
-use schism_sim::fault::definition::FaultTiming;
-use schism_sim::fault::effect::{FaultEffect, TargetResolver};
-use schism_sim::fault::schedule::Fault;
-use schism_sim::fault::topology::RoleHolders;
+use schism_faults::definition::FaultTiming;
+use schism_faults::effect::{FaultEffect, TargetResolver};
+use schism_faults::schedule::Fault;
+use schism_faults::topology::RoleHolders;
 use schism_sim::sim::{SimulationSpec, SimulatorKind};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};

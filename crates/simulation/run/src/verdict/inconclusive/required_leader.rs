@@ -4,8 +4,8 @@
 use super::{CheckInput, InconclusiveReason, UnmetRequirement};
 use crate::metrics::fault_spans::fault_spans;
 use schism_checks::{format_seconds, leader_tenures};
-use schism_sim::fault::effect::TargetResolver;
-use schism_sim::fault::schedule::Fault;
+use schism_faults::effect::TargetResolver;
+use schism_faults::schedule::Fault;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostSet, Trace};
 

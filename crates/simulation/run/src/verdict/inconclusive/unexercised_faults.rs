@@ -11,9 +11,9 @@
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use schism_checks::history::{History, Operation};
+use schism_faults::definition::FaultTiming;
+use schism_faults::schedule::Fault;
 use schism_scenario::TimingConfig;
-use schism_sim::fault::definition::FaultTiming;
-use schism_sim::fault::schedule::Fault;
 use schism_trace::kv::{Key, Op};
 use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};

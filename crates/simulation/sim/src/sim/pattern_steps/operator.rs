@@ -1,9 +1,9 @@
 //! The patterns for what only some systems declare: an operator's commands, and processes that have names.
 
 use super::Steps;
-use crate::fault::kinds::{Command, CrashProcess, FaultKindId, LeadershipTransfer, PauseProcess};
-use crate::fault::schedule::FaultSubject;
 use crate::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER, TRANSFER_LEADERSHIP};
+use schism_faults::kinds::{Command, CrashProcess, FaultKindId, LeadershipTransfer, PauseProcess};
+use schism_faults::schedule::FaultSubject;
 use schism_trace::time::DurationExt;
 use schism_trace::{Event, EventKind, HostId};
 use std::time::Duration;
@@ -127,11 +127,11 @@ impl Steps<'_, '_> {
             TRANSFER_LEADERSHIP => context.inject(LeadershipTransfer {
                 target: self.target(peer),
             }),
-            _ => context.inject(Command {
-                name: name.to_owned(),
-                target: self.target(node),
-                peer: Some(self.target(peer)),
-            }),
+            _ => {
+                let mut command = Command::new(name, self.target(node));
+                command.peer = Some(self.target(peer));
+                context.inject(command)
+            }
         };
 
         let is_start = |event: &Event| event.kind == EventKind::CommandStart;

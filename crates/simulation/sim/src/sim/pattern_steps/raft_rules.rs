@@ -4,8 +4,8 @@
 //! to a majority, and are meant for three nodes unless they say otherwise.
 
 use super::{FaultGuard, MAX_ROUND_TRIPS, MAX_ROUND_TRIPS_MS, RESTART_MS, ROUND_TRIPS_MS, Steps};
-use crate::fault::kinds::{Hold, Messages, OneWay, Partition};
-use crate::fault::schedule::MessageChaos;
+use schism_faults::kinds::{Hold, Messages, OneWay, Partition};
+use schism_faults::schedule::MessageChaos;
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::time::Duration;
 
@@ -78,12 +78,7 @@ impl<'a> Steps<'a, '_> {
             reorder_ms: MAX_ROUND_TRIPS_MS / 2,
             ..MessageChaos::NONE
         };
-        let _duplicates = self.context.inject(Messages {
-            from: nodes.clone(),
-            to: nodes,
-            kinds: Vec::new(),
-            chaos,
-        });
+        let _duplicates = self.context.inject(Messages::between(nodes.clone(), nodes, chaos));
 
         let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
         let voter = self

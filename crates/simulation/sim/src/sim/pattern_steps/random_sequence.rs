@@ -5,9 +5,9 @@
 //! sequence, each step therefore follows a reaction to the previous one, and favours the nodes that are involved in it.
 
 use super::{FaultGuard, Steps};
-use crate::fault::kinds::{FaultKind, FaultKindId, Hold, Latency, OneWay};
-use crate::fault::schedule::Target;
-use crate::fault::trigger::TriggerEvent;
+use schism_faults::kinds::{FaultKind, FaultKindId, Hold, Latency, OneWay};
+use schism_faults::schedule::Target;
+use schism_faults::trigger::TriggerEvent;
 use schism_trace::HostId;
 use schism_trace::time::DurationExt;
 use std::time::Duration;

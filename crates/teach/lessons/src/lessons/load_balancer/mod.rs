@@ -19,8 +19,8 @@ use super::model_trait::{
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Predictions, Tolerance};
 use super::simulation_helpers::{LoadPhase, Period, blackhole, paced_arrivals_with_surge, timed_fault};
+use schism_faults::schedule::Fault;
 use schism_run::RunError;
-use schism_sim::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use simulated_hosts::Sim;
 
