@@ -7,10 +7,11 @@
 
 use super::{Certificate, CheckName, Finding, Seconds, Violation, members_at};
 use crate::history::History;
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, Trace};
-use std::collections::BTreeMap;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// Parameters of the catch-up check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +69,7 @@ pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParam
         .iter()
         .map(|operation| (operation.start, operation.end))
         .collect();
-    operations.sort_unstable();
+    sort(&mut operations);
 
     // The end of the trace closes the last idle period.
     let trace_end = trace.events.last()?.time;
@@ -89,7 +90,7 @@ struct ReplicationProgress {
     /// The highest index that any node knows to be committed.
     committed: Option<u64>,
     /// The last index that each node applied.
-    applied: BTreeMap<HostId, u64>,
+    applied: LiteMap<HostId, u64>,
 }
 
 impl ReplicationProgress {

@@ -5,7 +5,7 @@
 //! chain of messages has reached that node.
 
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, MessageId, Trace};
+use schism_trace::{EventKind, HostId, HostSet, MessageId, Trace};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
@@ -43,12 +43,12 @@ impl<'a> HappenedBefore<'a> {
             return true;
         }
 
-        let mut reached_hosts = BTreeSet::from([from]);
+        let mut reached_hosts = HostSet::singleton(from);
         let mut chain_messages: BTreeSet<MessageId> = BTreeSet::new();
         for event in window {
             let is_node = event.host.index() <= self.trace.nodes;
             match event.kind {
-                EventKind::Send { message, .. } if reached_hosts.contains(&event.host) => {
+                EventKind::Send { message, .. } if reached_hosts.contains(event.host) => {
                     chain_messages.insert(message);
                 }
                 EventKind::Deliver { message, .. } if is_node && chain_messages.contains(&message) => {

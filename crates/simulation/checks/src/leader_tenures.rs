@@ -7,11 +7,13 @@
 //! cannot act on it: see [`running_tenures`].
 
 use crate::history::{History, Operation};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, KeyScope, Role, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// An interval in which one node acted as leader of one scope in one term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub struct LeaderTenure {
 
 /// Returns all leader tenures in a sorted trace, ordered by end time.
 pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
-    let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
+    let mut open: LiteMap<(HostId, KeyScope), LeaderTenure> = LiteMap::new();
     let mut tenures = Vec::new();
     let trace_end = trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
 
@@ -55,16 +57,19 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
                 }
             }
             EventKind::Crash => {
-                for (_, mut tenure) in open.extract_if(.., |_, tenure| tenure.node == node) {
-                    tenure.until = event.time;
-                    tenures.push(tenure);
+                for tenure in open.values().filter(|tenure| tenure.node == node) {
+                    tenures.push(LeaderTenure {
+                        until: event.time,
+                        ..*tenure
+                    });
                 }
+                open.retain(|_, tenure| tenure.node != node);
             }
             _ => {}
         }
     }
 
-    tenures.extend(open.into_values());
+    tenures.extend(open.values());
     tenures
 }
 
@@ -94,7 +99,7 @@ pub fn running_tenures(trace: &Trace) -> Vec<LeaderTenure> {
 /// Returns each pause with its node.
 fn pauses(trace: &Trace) -> Vec<(HostId, Range<ScenarioTime>)> {
     let mut pauses = Vec::new();
-    let mut paused_since = BTreeMap::new();
+    let mut paused_since = LiteMap::new_vec();
     for event in &trace.events {
         match event.kind {
             EventKind::Pause => {
@@ -143,7 +148,7 @@ impl LeaderPair {
 
 /// Returns all pairs among `tenures`, in the order in which they began.
 pub fn pairs(mut tenures: Vec<LeaderTenure>) -> Vec<LeaderPair> {
-    tenures.sort_by_key(|tenure| (tenure.term, tenure.from));
+    sort_by_key(&mut tenures, |tenure| (tenure.term, tenure.from));
 
     let mut pairs = Vec::new();
     for (index, &older) in tenures.iter().enumerate() {
@@ -160,7 +165,7 @@ pub fn pairs(mut tenures: Vec<LeaderTenure>) -> Vec<LeaderPair> {
             }
         }
     }
-    pairs.sort_by_key(|pair| pair.from);
+    sort_by_key(&mut pairs, |pair| pair.from);
     pairs
 }
 
@@ -199,10 +204,10 @@ pub fn overlaps(trace: &Trace) -> Vec<LeaderOverlap> {
         edges.push(edge(tenure.from, 1));
         edges.push(edge(tenure.until, -1));
     }
-    edges.sort();
+    sort(&mut edges);
 
     // Count the open tenures of each node, because a new term may open before or after the old one closes.
-    let mut acting: BTreeMap<KeyScope, BTreeMap<HostId, i32>> = BTreeMap::new();
+    let mut acting: LiteMap<KeyScope, LiteMap<HostId, i32>> = LiteMap::new();
     let mut overlaps: Vec<LeaderOverlap> = Vec::new();
     let mut previous_edge = ScenarioTime::ZERO;
     for edge in edges {
@@ -235,8 +240,8 @@ fn push_or_extend(overlaps: &mut Vec<LeaderOverlap>, overlap: LeaderOverlap) {
 }
 
 /// Returns the nodes that share leadership of some scope with another node.
-fn concurrent_leaders(acting: &BTreeMap<KeyScope, BTreeMap<HostId, i32>>) -> HostSet {
-    let active_nodes = |counts: &BTreeMap<HostId, i32>| -> HostSet {
+fn concurrent_leaders(acting: &LiteMap<KeyScope, LiteMap<HostId, i32>>) -> HostSet {
+    let active_nodes = |counts: &LiteMap<HostId, i32>| -> HostSet {
         counts
             .iter()
             .filter(|(_, count)| **count > 0)
@@ -259,12 +264,11 @@ pub fn total_duration(overlaps: &[LeaderOverlap]) -> Duration {
 ///
 /// Third-party nodes do not record acknowledgements. For them, this counts the responses that clients received, at the
 /// time of receipt.
-pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace: &Trace) -> BTreeMap<HostId, u64> {
-    let mut counts: BTreeMap<HostId, u64> = overlaps
-        .iter()
-        .flat_map(|overlap| overlap.nodes.iter())
-        .map(|node| (node, 0))
-        .collect();
+pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace: &Trace) -> LiteMap<HostId, u64> {
+    let mut counts = LiteMap::new_vec();
+    for node in overlaps.iter().flat_map(|overlap| overlap.nodes.iter()) {
+        counts.insert(node, 0);
+    }
 
     for (node, time) in acknowledgements(history, trace) {
         if overlap_at(overlaps, node, time).is_some() {
@@ -299,7 +303,7 @@ fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, time: ScenarioTime) -> O
 
 /// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
 pub fn count_leader_changes(trace: &Trace) -> u64 {
-    let mut last: BTreeMap<KeyScope, HostId> = BTreeMap::new();
+    let mut last: LiteMap<KeyScope, HostId> = LiteMap::new();
     let mut changes = 0;
     for event in &trace.events {
         if let EventKind::Role {
@@ -319,7 +323,8 @@ pub fn count_leader_changes(trace: &Trace) -> u64 {
 
 /// Returns the number of operations that each node acknowledged, keyed by node name. Includes nodes with none.
 pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
-    let mut acks: BTreeMap<String, u64> = trace.node_ids().map(|node| (trace.name(node).to_owned(), 0)).collect();
+    let mut acks = BTreeMap::new();
+    acks.extend(trace.node_ids().map(|node| (trace.name(node).to_owned(), 0)));
     for by in history
         .operations
         .iter()
@@ -473,7 +478,7 @@ mod tests {
         );
 
         let acknowledged = acks_during_overlaps(&overlaps(&trace), &History::default(), &trace);
-        assert_eq!(acknowledged, BTreeMap::from([(N1, 1), (N2, 2)]));
+        assert_eq!(acknowledged.as_slice(), [(N1, 1), (N2, 2)]);
     }
 
     #[test]

@@ -27,11 +27,13 @@
 
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::time::{LocalTime, ScenarioTime};
 use schism_trace::{Event, EventKind, HostId, RECORDS_PER_LEASE, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
+use tiny_sort::stable::sort_by_key;
 
 /// Returns a violation for the first lease that was granted too early, relied on for too long, or held by two nodes.
 ///
@@ -107,7 +109,7 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
 fn leased_tenures(trace: &Trace, first_clock_fault: ScenarioTime) -> Vec<LeaderTenure> {
     // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
     // grantor.
-    let mut claims: BTreeMap<HostId, Vec<Range<ScenarioTime>>> = BTreeMap::new();
+    let mut claims: LiteMap<HostId, Vec<Range<ScenarioTime>>> = LiteMap::new();
     for event in &trace.events {
         if let EventKind::Leased { local_time, until, .. } = event.kind {
             let remaining = until - local_time;
@@ -123,7 +125,7 @@ fn leased_tenures(trace: &Trace, first_clock_fault: ScenarioTime) -> Vec<LeaderT
         tenure.until = tenure.until.min(valid_until).min(first_clock_fault);
     }
 
-    leased.sort_by_key(|tenure| tenure.from);
+    sort_by_key(&mut leased, |tenure| tenure.from);
     leased
 }
 
@@ -230,7 +232,7 @@ impl Guarantee {
 
 /// Finds the first holder that relies on a lease for longer than its grantor honours it.
 fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
-    let mut by_grantor: BTreeMap<HostId, Guarantee> = BTreeMap::new();
+    let mut by_grantor: LiteMap<HostId, Guarantee> = LiteMap::new();
     for event in &trace.events {
         match event.kind {
             // A grantor gives a lease.
@@ -256,7 +258,7 @@ fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Viola
 
 /// Finds the first grantor that grants a lease, or is willing to, while its previous one is valid.
 fn check_grantors(trace: &Trace) -> Option<Violation> {
-    let mut grantors = BTreeMap::new();
+    let mut grantors = LiteMap::new_vec();
     trace
         .events
         .iter()
@@ -264,7 +266,7 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
 }
 
 /// Applies `event` to the grantor on its host, and returns the violation that it reveals, if any.
-fn apply_to_grantor(grantors: &mut BTreeMap<HostId, Grantor>, event: &Event) -> Option<Violation> {
+fn apply_to_grantor(grantors: &mut LiteMap<HostId, Grantor>, event: &Event) -> Option<Violation> {
     match event.kind {
         EventKind::Lease {
             to,

@@ -34,6 +34,7 @@ use schism_trace::kv::{Key, Op};
 use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use tiny_sort::stable::sort_by_key;
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`.
@@ -50,7 +51,9 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
         .into_values()
         .flat_map(|operations| find_lost_writes(&operations, names))
         .collect();
-    lost.sort_by_key(|lost| (lost.is_overwritten, lost.proof.start, Reverse(lost.write.end)));
+    sort_by_key(&mut lost, |lost| {
+        (lost.is_overwritten, lost.proof.start, Reverse(lost.write.end))
+    });
     lost.into_iter().map(violation).collect()
 }
 
@@ -137,7 +140,7 @@ fn find_lost_writes(operations: &[&Operation], names: OperationNames) -> Vec<Los
     // The sort is stable, which orders the writes of the warm-up. They all end at time 0.
     let mut writes = operations.to_vec();
     writes.retain(|operation| operation.is_acknowledged_write());
-    writes.sort_by_key(|write| write.end);
+    sort_by_key(&mut writes, |write| write.end);
 
     let mut lost = Vec::new();
     for (index, write) in writes.iter().enumerate() {

@@ -16,6 +16,7 @@ use schism_trace::kv::Op;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// The number of requests of one kind that must fail after the time limit. Fewer may have used stale connections, or
 /// gone to a node outside the majority.
@@ -149,7 +150,7 @@ fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit: 
         .filter(|time| (from..until).contains(time))
         .chain([from, until])
         .collect();
-    boundaries.sort_unstable();
+    sort(&mut boundaries);
 
     boundaries
         .windows(2)

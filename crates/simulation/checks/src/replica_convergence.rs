@@ -8,14 +8,14 @@
 
 use super::finding::format_detail;
 use super::{Certificate, CheckName, Finding, Violation, members_at};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, FieldDifference, HostId, HostSet, MessageKind, Trace};
-use std::collections::BTreeMap;
 
 /// Returns a violation if a node's final state is missing or differs from that of another node. The `excused` nodes
 /// are not compared.
 pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
-    let mut states: BTreeMap<HostId, u64> = BTreeMap::new();
+    let mut states: LiteMap<HostId, u64> = LiteMap::new();
     for event in &trace.events {
         if let EventKind::Final { state } = event.kind {
             states.insert(event.host, state);

@@ -2,8 +2,9 @@
 
 use crate::CheckName::{self, *};
 use crate::Violation;
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
-use std::collections::BTreeMap;
+use tiny_sort::stable::sort_by_key;
 
 /// The kinds of violation, from the one that says most about its cause to the one that says least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +29,7 @@ enum Specificity {
 /// checks, the one that failed first comes first, because the other is usually its consequence.
 pub fn sort_most_specific_first(violations: &mut [Violation]) {
     // The first violation of each check determines its rank.
-    let mut ranks = BTreeMap::new();
+    let mut ranks = LiteMap::new_vec();
     for (position, Violation { check, certificate }) in violations.iter().enumerate() {
         let specificity = if certificate.finding.explains_lack_of_progress() {
             Specificity::Obstruction
@@ -39,7 +40,7 @@ pub fn sort_most_specific_first(violations: &mut [Violation]) {
         ranks.entry(*check).or_insert((specificity, time, position));
     }
 
-    violations.sort_by_key(|violation| ranks[&violation.check]);
+    sort_by_key(violations, |violation| ranks[&violation.check]);
 }
 
 impl CheckName {

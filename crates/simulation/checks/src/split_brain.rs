@@ -29,6 +29,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// Parameters of the split-brain check.
 pub struct SplitBrainParams<'a> {
@@ -148,7 +149,7 @@ pub fn check(history: &History, trace: &Trace, params: &SplitBrainParams) -> Spl
     if conflicts.is_empty() {
         conflicts.extend(earliest_conflict);
     }
-    conflicts.sort_by_key(|conflict| conflict.second.event);
+    sort_by_key(&mut conflicts, |conflict| conflict.second.event);
 
     for conflict in conflicts {
         report.violations.push(build_violation(conflict, trace, params.names));
@@ -159,7 +160,7 @@ pub fn check(history: &History, trace: &Trace, params: &SplitBrainParams) -> Spl
 
 /// Returns the time that at least one of `periods` covers.
 fn measure_union(mut periods: Vec<Range<ScenarioTime>>) -> Duration {
-    periods.sort_by_key(|period| period.start);
+    sort_by_key(&mut periods, |period| period.start);
 
     let mut total = Duration::ZERO;
     let mut covered_until = ScenarioTime::ZERO;
@@ -240,10 +241,12 @@ pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
     let split = violations
         .iter()
         .filter(|violation| violation.check == CheckName::SplitBrain);
-    let operations: BTreeSet<u32> = split
+    let mut operations: Vec<u32> = split
         .flat_map(|violation| &violation.certificate.operations)
         .copied()
         .collect();
+    sort(&mut operations);
+    operations.dedup();
     operations.len() as u64
 }
 
@@ -362,7 +365,7 @@ fn collect_acks<'a>(
         }
     }
 
-    acks.sort_by_key(|ack| ack.event);
+    sort_by_key(&mut acks, |ack| ack.event);
     acks
 }
 

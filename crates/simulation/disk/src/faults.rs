@@ -14,9 +14,9 @@ pub struct DiskFaults {
     pub loses_syncs: bool,
     /// The probability that a read returns a flipped bit, in parts per million.
     pub corrupt_ppm: u32,
-    /// The individual operations that fail, by a fault ID that the caller chooses. An entry with the value `n` makes
+    /// The individual operations that fail, each with a fault ID that the caller chooses. An entry `(id, n)` makes
     /// the `n`th write or sync fail, counting from when the entry was added.
-    pub fails_at: BTreeMap<u32, u64>,
+    pub fails_at: Vec<(u32, u64)>,
     /// The write or sync at which the power fails, if any.
     pub power_loss_at: Option<PowerLossPoint>,
     /// Whether a power loss preserves a random subset of the unsynced sectors.
@@ -68,7 +68,7 @@ struct PendingPowerLoss {
 impl DiskOperationCounter {
     /// Replaces the active faults; see [`DiskFaults`]. A fault that was already active still affects the operation for
     /// which it was first scheduled.
-    pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
+    pub fn set_faults(&mut self, fails_at: &[(u32, u64)], power_at: Option<PowerLossPoint>) {
         let scheduled = std::mem::take(&mut self.fails_at);
         for (fault_id, nth) in fails_at {
             let operation = scheduled.get(fault_id).copied().unwrap_or(self.operations + nth);
@@ -142,7 +142,7 @@ mod tests {
         let mut counter = DiskOperationCounter::default();
         assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);
         counter.set_faults(
-            &BTreeMap::new(),
+            &[],
             Some(PowerLossPoint {
                 fault_id: 3,
                 nth,
@@ -196,7 +196,7 @@ mod tests {
         counter.record(Some((0, 0..9)));
         counter.reset_write_position();
         counter.set_faults(
-            &BTreeMap::new(),
+            &[],
             Some(PowerLossPoint {
                 fault_id: 3,
                 nth: 1,

@@ -121,12 +121,14 @@ impl ActiveFaults {
     }
 
     /// Returns whether the links between `a` and `b` are neither partitioned nor held, in both directions.
+    #[inline]
     pub fn are_linked(&self, a: HostId, b: HostId) -> bool {
         let is_open = |from, to| matches!(self.link_state(from, to).status(), LinkStatus::Open { .. });
         is_open(a, b) && is_open(b, a)
     }
 
     /// Returns the schedule, with actual start times for the triggers that have fired.
+    #[inline]
     pub fn schedule(&self) -> &FaultSchedule {
         &self.schedule
     }
@@ -168,6 +170,7 @@ impl ActiveFaults {
     }
 
     /// Returns the topology of the run.
+    #[inline]
     pub fn topology(&self) -> &Topology {
         &self.topology
     }
@@ -181,22 +184,26 @@ impl ActiveFaults {
     }
 
     /// Returns the state of the directed link from `from` to `to`.
+    #[inline]
     pub fn link_state(&self, from: HostId, to: HostId) -> LinkState {
         self.links[self.link_index(from, to)]
     }
 
     /// Returns the baseline message chaos combined with the active message faults for this link and kind.
+    #[inline]
     pub fn message_chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
         let index = chaos_index(self.link_index(from, to), kind);
         self.chaos.get(index).copied().unwrap_or(self.baseline)
     }
 
     /// Returns the message chaos that applies when no message fault is active.
+    #[inline]
     pub fn baseline_chaos(&self) -> MessageChaos {
         self.baseline
     }
 
     /// Returns the state of the process on `host`.
+    #[inline]
     pub fn process_state(&self, host: HostId) -> ProcessState {
         self.processes[host.index()]
     }
@@ -208,6 +215,7 @@ impl ActiveFaults {
     }
 
     /// Returns the state of the disk on `host`.
+    #[inline]
     pub fn disk_state(&self, host: HostId) -> DiskState {
         self.disks[host.index()]
     }
@@ -225,6 +233,7 @@ impl ActiveFaults {
 
     /// Returns the clock skew of `host`. The combined drift is clamped to the range of a single fault, so a clock never
     /// runs backwards.
+    #[inline]
     pub fn clock_state(&self, host: HostId) -> ClockSkew {
         let sum = self.clocks[host.index()];
         ClockSkew {
@@ -252,6 +261,7 @@ impl ActiveFaults {
         }
     }
 
+    #[inline]
     fn link_index(&self, from: HostId, to: HostId) -> usize {
         from.index() * self.topology.host_count() + to.index()
     }
@@ -455,6 +465,7 @@ fn link_indices(links: &LinkSet, host_count: usize) -> impl Iterator<Item = usiz
         .map(move |(from, to)| from.index() * host_count + to.index())
 }
 
+#[inline]
 fn chaos_index(link_index: usize, kind: MessageKind) -> usize {
     link_index * MessageKind::ALL.len() + kind as usize
 }

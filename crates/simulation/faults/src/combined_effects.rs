@@ -32,6 +32,7 @@ pub enum LinkStatus {
 
 impl LinkState {
     /// Returns the effect that takes precedence.
+    #[inline]
     pub fn status(self) -> LinkStatus {
         match self {
             LinkState { partitioned: true, .. } => LinkStatus::Partitioned,
@@ -63,6 +64,7 @@ pub enum ProcessState {
 
 impl ProcessState {
     /// Returns whether the process is crashed, powered off or wiped.
+    #[inline]
     pub fn is_down(self) -> bool {
         self >= ProcessState::Crashed
     }

@@ -95,6 +95,7 @@ enum Salt {
 /// Separates these hashes from others with the same seed. The bytes spell `chaos`, and the last is left for a [`Salt`].
 const HASH_DOMAIN: u64 = 0x6368_616f_7300;
 
+#[inline]
 fn sample_hash(seed: u64, key: &MessageKey, salt: Salt) -> u64 {
     let link = u64::from(key.from.0) << 32 | u64::from(key.to.0) << 16 | key.kind as u64;
     rng::hash(seed, &[HASH_DOMAIN + salt as u64, link, key.n])
@@ -102,6 +103,7 @@ fn sample_hash(seed: u64, key: &MessageKey, salt: Salt) -> u64 {
 
 /// Returns a delay of at least one microsecond, rounded to whole microseconds so that a [`MessageFault`] stores it
 /// exactly.
+#[inline]
 fn sample_delay(sample: u64, up_to_ms: u64) -> Duration {
     Duration::from_micros(1 + rng::scale_below(sample, (up_to_ms * 1000).max(1)))
 }
@@ -147,6 +149,7 @@ impl MessageChaos {
     }
 
     /// Decides whether the message identified by `key` is dropped, delayed or duplicated.
+    #[inline]
     pub fn decide(&self, seed: u64, key: &MessageKey) -> DeliveryDecision {
         let happens = |salt, ppm: u32| ppm > 0 && rng::bernoulli(sample_hash(seed, key, salt), ppm);
         let mut decision = DeliveryDecision::default();
@@ -169,6 +172,7 @@ impl MessageChaos {
     }
 
     /// Returns the jitter of the message identified by `key`, which is uniform between 0 and `jitter_ms`.
+    #[inline]
     pub fn jitter(&self, seed: u64, key: &MessageKey) -> Duration {
         if self.jitter_ms == 0 {
             return Duration::ZERO;
@@ -181,6 +185,7 @@ impl MessageChaos {
 
 impl DeliveryDecision {
     /// Returns the explicit message faults that reproduce this decision.
+    #[inline]
     pub fn message_faults(&self, key: MessageKey) -> impl Iterator<Item = MessageFault> {
         let lose = self.lost.then_some(MessageFault {
             key,

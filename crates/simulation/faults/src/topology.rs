@@ -218,6 +218,7 @@ impl Topology {
     }
 
     /// Returns the number of hosts including `world`, which is the length of a table indexed by [`HostId`].
+    #[inline]
     pub fn host_count(&self) -> usize {
         self.host_names.len()
     }

@@ -99,6 +99,7 @@ impl TriggerEvent {
     ///
     /// [`TriggerEvent::WriteUnsynced`] and [`TriggerEvent::LeaderSilence`] never match a trace event. The simulator polls disks
     /// and clocks for them.
+    #[inline]
     pub fn firing_host(self, event: &Event) -> Option<HostId> {
         match event.kind {
             // Fire when the chunk is sent. Firing on arrival would be too late, because a small snapshot is installed
@@ -113,6 +114,7 @@ impl TriggerEvent {
     }
 
     /// Returns whether `event` is of the kind that this trigger waits for.
+    #[inline]
     fn matches(self, event: &Event) -> bool {
         match (self, event.kind) {
             (TriggerEvent::LeaderElected, EventKind::Role { role, .. }) => role == Role::Leader,

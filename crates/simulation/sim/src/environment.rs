@@ -310,7 +310,11 @@ impl fmt::Display for Diagnosis {
 
 #[cfg(target_os = "linux")]
 fn check_all(requirements: &[Requirement]) -> BTreeMap<Requirement, Status> {
-    requirements.iter().map(|needed| (*needed, check(*needed))).collect()
+    let mut statuses = BTreeMap::new();
+    for requirement in requirements {
+        statuses.insert(*requirement, check(*requirement));
+    }
+    statuses
 }
 
 /// Reports only the platform, which is the first requirement.

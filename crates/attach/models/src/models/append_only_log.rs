@@ -18,6 +18,7 @@ use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use tiny_sort::stable::sort;
 
 /// A model of an append-only log.
 ///
@@ -488,7 +489,7 @@ impl<'a> LogHistory<'a> {
             });
         }
 
-        order.sort();
+        sort(&mut order);
         order
     }
 
@@ -616,7 +617,7 @@ impl<'a> LogHistory<'a> {
             .filter(|append| append.index.is_none())
             .map(|append| timeline.start(append.op_id))
             .collect();
-        unplaced_starts.sort_unstable();
+        sort(&mut unplaced_starts);
 
         let completions = self.first_completions();
         for (hole_number, index) in self.holes(slots).enumerate() {

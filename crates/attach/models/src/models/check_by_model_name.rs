@@ -8,6 +8,7 @@ use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
+use tiny_sort::stable::sort_by_key;
 
 /// A model for events from a file, selected by `schism check --model`.
 pub struct NamedModel {
@@ -137,7 +138,7 @@ fn group_by_key(operations: &[RawOperation]) -> Vec<(Option<String>, Vec<usize>)
     }
 
     let mut groups: Vec<_> = by_key.into_iter().collect();
-    groups.sort_by_key(|(_, indices)| indices[0]);
+    sort_by_key(&mut groups, |(_, indices)| indices[0]);
     groups
 }
 

@@ -7,6 +7,7 @@ use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelV
 use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::fmt::Debug;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The maximum number of earlier operations to name as conflicting with the illegal response.
 const MAX_CONFLICTING_OPERATIONS: usize = 2;
@@ -54,7 +55,7 @@ where
 fn group_by_key<M: Model>(model: &M, history: &[Call<M>]) -> Vec<Vec<usize>> {
     let keys: Vec<u64> = history.iter().map(|call| model.key(&call.op)).collect();
     let mut indices: Vec<usize> = (0..history.len()).collect();
-    indices.sort_by_key(|index| (keys[*index], history[*index].start));
+    sort_by_key(&mut indices, |index| (keys[*index], history[*index].start));
 
     indices
         .chunk_by(|left, right| keys[*left] == keys[*right])
@@ -93,7 +94,7 @@ where
 {
     let mut prefix = shortest_invalid_prefix(model, calls, budget);
     let mut responses: Vec<usize> = (0..prefix.len()).filter(|index| prefix[*index].ret.is_some()).collect();
-    responses.sort_by_key(|index| Reverse(prefix[*index].end));
+    sort_by_key(&mut responses, |index| Reverse(prefix[*index].end));
     // The newest response is the one that makes the prefix invalid.
     let Some((&illegal, earlier)) = responses.split_first() else {
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
@@ -143,7 +144,7 @@ where
 {
     let completed = calls.iter().filter(|call| call.ret.is_some());
     let mut ends: Vec<ScenarioTime> = completed.map(|call| call.end.max(call.start)).collect();
-    ends.sort_unstable();
+    sort(&mut ends);
 
     let first =
         ends.partition_point(|instant| is_linearizable(model, &known_at(calls, *instant), budget) != Some(false));

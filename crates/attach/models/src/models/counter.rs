@@ -28,6 +28,7 @@ use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelV
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// A model of a counter that starts at 0 and only increases.
 ///
@@ -316,7 +317,7 @@ struct PrefixSums {
 impl PrefixSums {
     fn new(amounts: impl Iterator<Item = (u64, i64)>) -> PrefixSums {
         let mut sums: Vec<(u64, i64)> = amounts.collect();
-        sums.sort();
+        sort(&mut sums);
 
         let mut sum = 0i64;
         for (_, number) in &mut sums {
@@ -476,7 +477,8 @@ impl<'a> CounterHistory<'a> {
             self.adds.iter().partition(|add| self.timeline.is_ok(add.op_id));
         let known = acknowledged.iter().map(|add| add.amount).fold(0, i64::saturating_add);
 
-        let mut sums = BTreeSet::from([known]);
+        let mut sums = BTreeSet::new();
+        sums.insert(known);
         for add in unknown {
             let with_add: Vec<i64> = sums.iter().map(|sum| sum.saturating_add(add.amount)).collect();
             sums.extend(with_add);
@@ -750,7 +752,7 @@ impl<'a> Windows<'a> {
     /// count. `reads` must be within their bounds.
     fn new(timeline: &'a OperationTimeline<'a>, reads: &[IndexedAmount]) -> Windows<'a> {
         let mut reads = reads.to_vec();
-        reads.sort_by_key(|read| (read.amount, timeline.start(read.op_id)));
+        sort_by_key(&mut reads, |read| (read.amount, timeline.start(read.op_id)));
         let max = reads.last().map_or(0, |read| read.amount) as usize;
 
         Windows {
@@ -832,7 +834,7 @@ impl<'a> Windows<'a> {
         if let Some(empty) = ranges.iter().find(|range| range.is_empty()) {
             return Err(*empty);
         }
-        ranges.sort();
+        sort(&mut ranges);
 
         // The deadline of an add is the last position that it fits.
         let mut upcoming = ranges.into_iter().peekable();

@@ -8,7 +8,7 @@ use schism_checks::linearizability::sequential_model::{
 };
 use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The reason given for an inconclusive search.
 pub(super) const BUDGET_EXHAUSTED: &str = "the search budget ran out (raise --check-steps or --check-memory)";
@@ -103,13 +103,13 @@ pub(super) fn find_breaking_response(
     mut involved: Vec<usize>,
     is_prefix_valid: impl Fn(ScenarioTime) -> bool,
 ) -> (usize, Vec<usize>) {
-    involved.sort_unstable();
+    sort(&mut involved);
     involved.dedup();
 
     let end_of = |index: usize| timeline.spans[index].end;
     let mut responses = involved.clone();
     responses.retain(|index| timeline.is_ok(*index));
-    responses.sort_by_key(|index| end_of(*index));
+    sort_by_key(&mut responses, |index| end_of(*index));
 
     // The whole history is invalid, so if every prefix seems valid, the last response is reported.
     let valid_count = responses.partition_point(|index| is_prefix_valid(end_of(*index)));
@@ -130,7 +130,11 @@ fn with_context(timeline: &OperationTimeline, breaking: usize, mut operations: V
     };
 
     operations.retain(|index| timeline.spans[*index].start <= timeline.spans[breaking].end);
-    operations.sort_by_key(|index| Reverse((*index == breaking, last_event_time(*index))));
-    let selected: BTreeSet<usize> = operations.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
-    selected.into_iter().collect()
+    sort_by_key(&mut operations, |index| {
+        Reverse((*index == breaking, last_event_time(*index)))
+    });
+    operations.truncate(1 + CONTEXT_OPERATIONS);
+    sort(&mut operations);
+    operations.dedup();
+    operations
 }

@@ -21,6 +21,7 @@ use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// A model of a grow-only set. A read returns all elements in any order.
 #[derive(Debug, Clone, Copy, Default)]
@@ -431,7 +432,7 @@ impl<'a> SetHistory<'a> {
     /// Finds two reads of which neither contains the other, or else a contradiction of real time.
     fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
-        reads.sort_by_key(|read| read.seen.len());
+        sort_by_key(&mut reads, |read| read.seen.len());
         for (smaller, larger) in reads.iter().zip(reads.iter().skip(1)) {
             if first_missing(&larger.seen, &smaller.seen).is_some() {
                 return Some(self.describe_incomparable_reads(smaller, larger));
@@ -507,7 +508,7 @@ impl<'a> SetHistory<'a> {
             });
         }
 
-        order.sort();
+        sort(&mut order);
         order
     }
 

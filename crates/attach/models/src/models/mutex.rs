@@ -15,6 +15,7 @@ use schism_checks::history::columnar::{CompletionType, OperationRow, RegisterCal
 use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use schism_checks::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 use schism_trace::time::ScenarioTime;
+use tiny_sort::stable::sort_by_key;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
@@ -201,9 +202,9 @@ fn check_fences(events: &KeyEvents, fences: &[Fence], budget: SearchBudget) -> M
 /// Finds an acquire whose token does not exceed that of an acquire which had completed before it was invoked.
 fn find_stale_token(events: &KeyEvents, fences: &[Fence]) -> Option<ViolationEvidence> {
     let mut by_start = fences.to_vec();
-    by_start.sort_by_key(|fence| events.start(fence.index));
+    sort_by_key(&mut by_start, |fence| events.start(fence.index));
     let mut by_end = fences.to_vec();
-    by_end.sort_by_key(|fence| events.end(fence.index));
+    sort_by_key(&mut by_end, |fence| events.end(fence.index));
 
     let mut ended = by_end.into_iter().peekable();
     // The greatest token among the acquires that completed before `later` was invoked.
@@ -301,7 +302,7 @@ impl Model for FencedLock {
 /// lock between the two acquires.
 fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     let mut acquires: Vec<usize> = acknowledged_acquires(events).collect();
-    acquires.sort_by_key(|index| events.end(*index));
+    sort_by_key(&mut acquires, |index| events.end(*index));
     acquires
         .windows(2)
         .find_map(|pair| check_handover(events, pair[0], pair[1]))

@@ -18,6 +18,7 @@ use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::BTreeMap;
+use tiny_sort::stable::sort;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
@@ -327,7 +328,7 @@ impl<'a> VersionedHistory<'a> {
                 index,
             });
         }
-        order.sort();
+        sort(&mut order);
         order
     }
 

@@ -14,6 +14,7 @@ use schism_trace::kv::{Key, Op, RequestId, Response};
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use tiny_sort::stable::sort_by_key;
 
 /// All client operations of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -142,6 +143,6 @@ impl Operation {
 impl History {
     /// Sorts the operations by invocation time and then by ID.
     pub fn sort(&mut self) {
-        self.operations.sort_by_key(|operation| (operation.start, operation.id));
+        sort_by_key(&mut self.operations, |operation| (operation.start, operation.id));
     }
 }

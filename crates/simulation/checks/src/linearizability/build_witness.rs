@@ -5,6 +5,7 @@ use super::violation_witness::{Conflict, Witness, WitnessReason};
 use crate::history::ColumnarHistory;
 use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
+use tiny_sort::stable::sort_by_key;
 
 /// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
 pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], conflict: Conflict) -> Witness {
@@ -19,7 +20,7 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
     if !matches!(reason, WitnessReason::NoLinearization { .. }) {
         add_observers(packed, &mut rows);
     }
-    rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
+    sort_by_key(&mut rows, |row| (columns.starts[*row], columns.ids[*row]));
 
     let at = time_of_violation(columns, &rows, &reason);
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();

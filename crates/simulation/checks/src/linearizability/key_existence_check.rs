@@ -35,6 +35,7 @@ use super::zone_algorithm::{self, ZoneLayout, ZoneResult};
 use crate::history::columnar::InternTable;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use tiny_sort::stable::sort_by_key;
 
 /// The kind of an item, on a key for which only presence matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,8 +129,8 @@ fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
 pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
     let mut by_start: Vec<usize> = (0..items.len()).collect();
     let mut by_deadline: Vec<usize> = (0..items.len()).filter(|index| !items[*index].optional).collect();
-    by_start.sort_by_key(|index| items[*index].earliest());
-    by_deadline.sort_by_key(|index| items[*index].deadline());
+    sort_by_key(&mut by_start, |index| items[*index].earliest());
+    sort_by_key(&mut by_deadline, |index| items[*index].deadline());
 
     let mut sweep = PresenceSweep {
         items,

@@ -17,6 +17,7 @@ use super::violation_witness::Conflict;
 use super::zone_algorithm::{self, ZoneResult};
 use crate::history::columnar::InternTable;
 use std::collections::BTreeSet;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// A value, or `None` for absence.
 type Value = Option<u64>;
@@ -134,7 +135,7 @@ struct Prefix {
 /// Returns the shortest prefix that is known to have no linearization.
 fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> Prefix {
     let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
-    ends.sort_unstable();
+    sort(&mut ends);
 
     // Binary search for the first completion time at which the prefix is a known violation.
     let mut low = 0;
@@ -184,7 +185,7 @@ fn revealing_reads(retained: &[(u32, PackedOp)], until: EventTime) -> IndexedOps
         .filter(|(_, operation)| reveals_state(operation) && operation.end < until)
         .copied()
         .collect();
-    reads.sort_by_key(|(index, operation)| (operation.end, *index));
+    sort_by_key(&mut reads, |(index, operation)| (operation.end, *index));
     reads
 }
 

@@ -45,6 +45,7 @@ use crate::history::{ColumnarHistory, History, Operation};
 use partition_by_key::{OperationsByKey, PackedOp};
 use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};
+use tiny_sort::stable::sort_by_key;
 use violation_witness::Conflict;
 use zone_algorithm::ZoneResult;
 
@@ -400,7 +401,7 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
         results
     });
 
-    results.sort_by_key(|(index, _)| *index);
+    sort_by_key(&mut results, |(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
+use tiny_sort::stable::sort_by_key;
 use xxhash_rust::xxh3::Xxh3;
 
 /// The estimated overhead of each state ID and of each cached state set, in bytes.
@@ -55,9 +56,12 @@ impl<S: Hash> StateCache<S> {
             is_ambiguous: states.len() > 1,
         }];
 
+        let mut ids = BTreeMap::new();
+        ids.insert(hash, 0);
+
         StateCache {
             origins,
-            ids: BTreeMap::from([(hash, 0)]),
+            ids,
             initial: Rc::new(states),
             young: BTreeMap::new(),
             old: BTreeMap::new(),
@@ -189,7 +193,7 @@ impl<S: Hash> HashedState<S> {
 /// Sorts and deduplicates `states`, so that equal sets have equal hashes.
 fn canonicalize<S: Hash>(states: Vec<S>) -> CanonicalSet<S> {
     let mut hashed: Vec<HashedState<S>> = states.into_iter().map(HashedState::new).collect();
-    hashed.sort_by_key(|entry| entry.hash);
+    sort_by_key(&mut hashed, |entry| entry.hash);
     hashed.dedup_by_key(|entry| entry.hash);
 
     let bytes = SET_BYTES + hashed.iter().map(|entry| entry.bytes).sum::<usize>();

@@ -9,6 +9,7 @@ use super::partition_by_key::PackedOp;
 use crate::history::columnar::{InternTable, InternedValue};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The node of an absent key.
 pub(super) const ABSENT: usize = 0;
@@ -169,13 +170,13 @@ fn explore(
             to: node_of_prefix[&to],
         })
         .collect();
-    edges.sort_by_key(|edge| edge.to);
+    sort_by_key(&mut edges, |edge| edge.to);
     Some((node_of_prefix, edges))
 }
 
 fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Cow<'a, str>> {
     let mut texts: Vec<Cow<str>> = values.iter().map(|value| interned.raw_text(*value)).collect();
-    texts.sort();
+    sort(&mut texts);
     texts.dedup();
     texts
 }

@@ -11,6 +11,7 @@ use super::violation_witness::Conflict;
 use super::{KeySearchResult, SearchBudget};
 use crate::history::columnar::InternTable;
 use std::collections::BTreeMap;
+use tiny_sort::stable::sort;
 
 /// On a key with appends, the value that represents every string that is not a prefix of an observed value.
 pub(super) const UNOBSERVABLE: u64 = u64::MAX;
@@ -309,7 +310,7 @@ fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
         .iter()
         .any(|operation| operation.effect.is_negated() || operation.effect.is_special());
     let mut seen: Vec<Option<u64>> = operations.iter().filter_map(PackedOp::observed_value).collect();
-    seen.sort_unstable();
+    sort(&mut seen);
     seen.dedup();
 
     let useful = |operation: &PackedOp| {

@@ -3,6 +3,7 @@
 use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
+use tiny_sort::stable::sort;
 
 /// A proof that the operations on one key are not linearizable.
 ///
@@ -261,7 +262,7 @@ impl WitnessReason {
             WitnessReason::NoLinearization { operations, .. } => operations.clone(),
         };
 
-        all.sort_unstable();
+        sort(&mut all);
         all.dedup();
         all
     }

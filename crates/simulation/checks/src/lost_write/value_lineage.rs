@@ -7,6 +7,7 @@ use crate::history::{Operation, OperationStatus};
 use schism_trace::kv::{Op, Value};
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
+use tiny_sort::stable::sort;
 
 /// A written value.
 struct ValueNode<'a> {
@@ -51,7 +52,7 @@ fn effective_end(operation: &Operation) -> ScenarioTime {
 
 /// Sorts `pairs`, and replaces the second element of each with the maximum so far.
 fn sort_with_running_maximum(pairs: &mut [(ScenarioTime, ScenarioTime)]) {
-    pairs.sort();
+    sort(pairs);
 
     let mut maximum = ScenarioTime::ZERO;
     for (_, value) in pairs {

@@ -21,6 +21,7 @@ mod quorum_overlap;
 use super::replicas::{ReplicaState, SavedVote};
 use super::{ClusterState, LeaderId, Property, current_term_commit, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -68,10 +69,10 @@ pub(crate) struct CommitQuorum {
     configurations: BTreeMap<u64, Vec<Configuration>>,
     hosts: HostSet,
     /// The entry that each node applied last.
-    applied: BTreeMap<HostId, LogPosition>,
+    applied: LiteMap<HostId, LogPosition>,
     /// The last entry of its own term that each former leader could have committed when it was deposed. openraft may
     /// pass such a commit to its storage only in a later term.
-    committable: BTreeMap<HostId, LogPosition>,
+    committable: LiteMap<HostId, LogPosition>,
     /// The nodes that have not recorded a vote since they started. They may have synced one just before a crash.
     unknown_votes: HostSet,
     /// The last state of each disk that was wiped. A response that its node had sent by then still counts.

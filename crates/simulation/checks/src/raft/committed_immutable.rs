@@ -23,13 +23,13 @@
 use super::replicas::CommittedEntry;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
-use std::collections::BTreeMap;
 
 /// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    uncovered: BTreeMap<HostId, Truncation>,
+    uncovered: LiteMap<HostId, Truncation>,
 }
 
 /// A truncation that is legal only if the node installs a snapshot that covers it.

@@ -16,6 +16,7 @@
 use super::replicas::SavedVote;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +38,7 @@ pub(crate) struct ElectionSafety {
     campaigned_again: BTreeMap<LeaderId, ScenarioTime>,
     won: BTreeSet<LeaderId>,
     /// The elections in which each node participated, with the time of its first vote in each.
-    participation: BTreeMap<HostId, BTreeMap<LeaderId, ScenarioTime>>,
+    participation: LiteMap<HostId, BTreeMap<LeaderId, ScenarioTime>>,
     regressions: Vec<VoteRegression>,
 }
 

@@ -10,14 +10,14 @@
 use super::replicas::{ReplicaState, format_entry};
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
-use std::collections::BTreeMap;
 
 /// Checker for the log durability invariant.
 #[derive(Default)]
 pub(crate) struct LogDurability {
     /// The last index of the most recent snapshot that each node installed.
-    installed: BTreeMap<HostId, u64>,
+    installed: LiteMap<HostId, u64>,
 }
 
 impl Property for LogDurability {

@@ -30,6 +30,7 @@ mod storage_contract;
 use super::{CheckName, Finding, Violation};
 use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
+use tiny_sort::stable::sort_by_key;
 
 pub use node_summary::{NodeSummary, StoredEntry, summarize_nodes};
 pub use reported::{ReportOptions, check_reported};
@@ -79,7 +80,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         violations.push(violation);
     }
 
-    violations.sort_by_key(|violation: &Violation| violation.check);
+    sort_by_key(&mut violations, |violation: &Violation| violation.check);
     violations
 }
 

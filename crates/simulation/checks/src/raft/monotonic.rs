@@ -7,14 +7,14 @@
 use super::replicas::SavedVote;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId};
-use std::collections::BTreeMap;
 
 /// Checker for the monotonicity invariant.
 #[derive(Default)]
 pub(crate) struct Monotonic {
     /// The last index that each node applied or installed from a snapshot in its current incarnation.
-    applied: BTreeMap<HostId, u64>,
+    applied: LiteMap<HostId, u64>,
 }
 
 impl Property for Monotonic {

@@ -1,6 +1,7 @@
 //! The state of the nodes at one point of a trace, as the checks see it.
 
 use super::ClusterState;
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, Role};
 use std::collections::BTreeMap;
 
@@ -35,8 +36,11 @@ pub struct StoredEntry {
 }
 
 /// Returns the state of each of `nodes` after `events`, which are a prefix of a sorted trace.
-pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, NodeSummary> {
-    let mut summaries: BTreeMap<_, _> = nodes.iter().map(|node| (node, NodeSummary::default())).collect();
+pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> LiteMap<HostId, NodeSummary> {
+    let mut summaries = LiteMap::new_vec();
+    for node in nodes.iter() {
+        summaries.insert(node, NodeSummary::default());
+    }
     let mut cluster = ClusterState::default();
 
     // The state of a process comes from its events since the last crash.

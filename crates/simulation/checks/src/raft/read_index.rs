@@ -8,10 +8,11 @@
 
 use super::{ClusterState, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{Event, EventKind, HostId, Role};
-use std::collections::{BTreeMap, BTreeSet};
+use schism_trace::{Event, EventKind, HostId, HostSet, Role};
+use std::collections::BTreeMap;
 
 /// An acknowledged write.
 #[derive(Clone, Copy)]
@@ -38,9 +39,9 @@ pub(crate) struct ReadIndex {
     /// invoked. The second element is the request's operation ID, if it has one.
     requests: BTreeMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
     /// The last applied index of each process.
-    applied: BTreeMap<HostId, u64>,
+    applied: LiteMap<HostId, u64>,
     /// The processes that have been leader.
-    leaders: BTreeSet<HostId>,
+    leaders: HostSet,
 }
 
 impl ReadIndex {
@@ -67,7 +68,7 @@ impl ReadIndex {
     fn check_read(&self, event: &Event, request_id: RequestId, term: u64) -> Option<Violation> {
         let (required, operation) = *self.requests.get(&request_id)?;
         let applied = self.applied.get(&event.host).copied().unwrap_or(0);
-        if applied >= required.index || !self.leaders.contains(&event.host) {
+        if applied >= required.index || !self.leaders.contains(event.host) {
             return None;
         }
 
@@ -118,7 +119,7 @@ impl Property for ReadIndex {
                 self.leaders.insert(node);
             }
             EventKind::Crash => {
-                self.leaders.remove(&node);
+                self.leaders.remove(node);
                 self.applied.remove(&node);
             }
             // A request that took effect through a log entry is a write. Any other is a read.

@@ -6,9 +6,9 @@
 use super::violation;
 use crate::leader_tenures::{LeaderTenure, tenures};
 use crate::{Certificate, CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -157,7 +157,7 @@ fn check_replication(
 
 /// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
 fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<Violation> {
-    let mut commit_index_at_join = BTreeMap::new();
+    let mut commit_index_at_join = LiteMap::new_vec();
 
     for (old, new) in configurations.iter().zip(configurations.iter().skip(1)) {
         let now = new.event.time;

@@ -11,6 +11,7 @@
 use super::replicas::LogEntry;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct StateMachineSafety {
     /// The first entry that was applied at each index, and the node that applied it.
     applied: BTreeMap<u64, (LogEntry, HostId)>,
-    machines: BTreeMap<HostId, AppliedPosition>,
+    machines: LiteMap<HostId, AppliedPosition>,
     /// The positions at which some node has built a snapshot.
     snapshots: BTreeSet<LogPosition>,
 }

@@ -531,7 +531,7 @@ fn assert_faults_fail_three_writes_and_a_sync(files: &mut SimFileSystem, id: Ino
     let fault_id = 3;
     let second_operation = 2;
     files.set_faults(DiskFaults {
-        fails_at: BTreeMap::from([(fault_id, second_operation)]),
+        fails_at: vec![(fault_id, second_operation)],
         ..DiskFaults::default()
     });
     assert_eq!(files.write(id, 0, b"x"), Ok(()));

@@ -11,6 +11,7 @@
 use super::shared_state::SharedClientState;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
+use litemap::LiteMap;
 use schism_checks::history::{Acknowledger, Operation, OperationStatus};
 use schism_scenario::ScriptedOp;
 use schism_sim::host::{Host, SimStateAccess};
@@ -51,7 +52,7 @@ pub(crate) struct Client {
     /// The last value observed for each key, which the next CAS uses as its expected value.
     seen: BTreeMap<Key, Option<Value>>,
     /// The number of attempts in the quiet period that each node has left unanswered since it last served this client.
-    unanswered: BTreeMap<HostId, u32>,
+    unanswered: LiteMap<HostId, u32>,
 }
 
 /// The source of a client's operations.
@@ -108,7 +109,7 @@ impl Client {
             request_id,
             unscripted_writes: 0,
             seen: BTreeMap::new(),
-            unanswered: BTreeMap::new(),
+            unanswered: LiteMap::new(),
         }
     }
 

@@ -4,12 +4,12 @@
 //! The load balancer therefore directs a write to any node that has had none for a while. Like a real one, it skips the nodes
 //! that would fail a health check. It asks the simulator for that, so that health checks add no messages to a run.
 
+use litemap::LiteMap;
 use schism_faults::active_faults::ProcessState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, HostSet};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The load balancer that all clients of a run share.
@@ -17,14 +17,18 @@ pub(crate) struct LoadBalancer {
     /// The time without a write after which a node gets the next one.
     interval: Duration,
     /// For each node that serves clients, the end of its latest write, or the deadline of one that is in progress.
-    last_writes: RefCell<BTreeMap<HostId, ScenarioTime>>,
+    last_writes: RefCell<LiteMap<HostId, ScenarioTime>>,
 }
 
 impl LoadBalancer {
     pub(crate) fn new(nodes: HostSet, interval: Duration) -> LoadBalancer {
+        let mut last_writes = LiteMap::new_vec();
+        for node in nodes.iter() {
+            last_writes.insert(node, ScenarioTime::ZERO);
+        }
         LoadBalancer {
             interval,
-            last_writes: RefCell::new(nodes.iter().map(|node| (node, ScenarioTime::ZERO)).collect()),
+            last_writes: RefCell::new(last_writes),
         }
     }
 

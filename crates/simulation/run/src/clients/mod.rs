@@ -34,6 +34,7 @@ use crate::progress::MeasurementProgress;
 use crate::systems::{Cluster, ExecutorRequirement, Observability};
 use client::{Client, OperationSource};
 use final_requests::UsedWrites;
+use litemap::LiteMap;
 use schism_checks::history::History;
 use schism_faults::schedule::FaultKind;
 use schism_scenario::ScriptedOp;
@@ -165,7 +166,7 @@ pub struct ClusterSimulation {
     /// The next instant at which that may happen.
     next_instant: Cell<ScenarioTime>,
     /// The nodes that have started, if there is a breakpoint.
-    nodes: RefCell<BTreeMap<HostId, Host>>,
+    nodes: RefCell<LiteMap<HostId, Host>>,
 }
 
 impl ClusterSimulation {
@@ -360,8 +361,10 @@ impl ClusterSimulation {
 
     /// Prepares the final state of a node for a report that compares it with another.
     fn encode_state(&self, state: &BTreeMap<Key, Value>) -> EncodedState {
-        let field = |(key, value): (&Key, &Value)| (self.shared.cluster.name_state_field(*key), value.to_string());
-        let fields: StateFields = state.iter().map(field).collect();
+        let mut fields = StateFields::new();
+        for (key, value) in state {
+            fields.insert(self.shared.cluster.name_state_field(*key), value.to_string());
+        }
         EncodedState {
             bytes: schism_trace::postcard_encoding::encode(&fields),
             decode: schism_trace::postcard_encoding::decode,
@@ -369,7 +372,7 @@ impl ClusterSimulation {
     }
 
     /// Returns the key-value map of each node that exposes its state.
-    fn node_states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
+    fn node_states(&self) -> Vec<(HostId, BTreeMap<Key, Value>)> {
         let nodes = self.shared.topology.node_ids();
         nodes
             .filter_map(|node| Some((node, self.shared.cluster.node_state(node)?)))
@@ -495,8 +498,8 @@ impl SimWorkload for ClusterSimulation {
         self.next_poll.set(now + CONVERGENCE_POLL_INTERVAL);
 
         let states = self.node_states();
-        let first = states.values().next();
-        let have_converged = states.values().all(|state| Some(state) == first);
+        let first = states.first().map(|(_, state)| state);
+        let have_converged = states.iter().all(|(_, state)| Some(state) == first);
         have_converged && self.shared.cluster.check_final_state(now)
     }
 

@@ -8,6 +8,7 @@ use schism_scenario::{Measurement, SystemProfile};
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 impl From<&CompletedRun> for Measurement {
     fn from(run: &CompletedRun) -> Measurement {
@@ -62,7 +63,7 @@ fn median_latency<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option
     // The operations of a warm-up take no scenario time.
     let timed = operations.filter(|operation| operation.attempts == 1 && operation.end > ScenarioTime::ZERO);
     let mut latencies: Vec<Duration> = timed.map(|operation| operation.end - operation.start).collect();
-    latencies.sort_unstable();
+    sort(&mut latencies);
 
     let median = *latencies.get(latencies.len() / 2)?;
     Some(median.max(Duration::from_millis(1)))

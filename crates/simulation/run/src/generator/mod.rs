@@ -11,7 +11,6 @@ use schism_sim::host::lock;
 use schism_trace::time::DurationExt;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -85,17 +84,18 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
         .collect();
 
     // Generate a run for each system, and return that of the system with the highest precedence.
-    let mut runs_by_precedence = BTreeMap::new();
+    let mut runs = Vec::new();
     for (system, mut declared) in systems.iter().zip(declarations) {
         declared.assumptions.excluded_faults.clone_from(&excluded_by_any);
         let min_nodes = declared.hosts.min_nodes();
         let generator = create_with_progress(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
 
         let precedence = Precedence::new(*system, min_nodes, &generator, input);
-        runs_by_precedence.insert(precedence, generator.generate(seed)?);
+        runs.push((precedence, generator.generate(seed)?));
     }
 
-    let (_, spec) = runs_by_precedence.pop_last().expect("there should be a system");
+    let highest = runs.into_iter().max_by(|(left, _), (right, _)| left.cmp(right));
+    let (_, spec) = highest.expect("there should be a system");
     Ok(spec)
 }
 

@@ -10,7 +10,7 @@ use schism_faults::schedule::FaultKind;
 use schism_scenario::CoveragePoint;
 use schism_sim::sim::SimulationSpec;
 use schism_trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The coverage points that only the events of a replicated log can reveal.
 pub(crate) const LOG_POINTS: [CoveragePoint; 8] = [
@@ -85,12 +85,16 @@ struct CoverageTracker<'a> {
     active: ActiveFaults,
     spans: BTreeMap<usize, FaultSpan>,
     nodes: Vec<NodeState>,
-    candidates: BTreeMap<u64, BTreeSet<HostId>>,
+    candidates: BTreeMap<u64, HostSet>,
     counts: BTreeMap<CoveragePoint, u64>,
 }
 
 impl<'a> CoverageTracker<'a> {
     fn new(spec: &'a SimulationSpec, trace: &Trace) -> CoverageTracker<'a> {
+        let mut counts = BTreeMap::new();
+        for point in CoveragePoint::ALL {
+            counts.insert(*point, 0);
+        }
         CoverageTracker {
             spec,
             active: spec
@@ -99,7 +103,7 @@ impl<'a> CoverageTracker<'a> {
             spans: fault_spans(trace),
             nodes: vec![NodeState::default(); trace.nodes + 1],
             candidates: BTreeMap::new(),
-            counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
+            counts,
         }
     }
 
@@ -204,7 +208,8 @@ impl<'a> CoverageTracker<'a> {
     fn on_role(&mut self, host: HostId, role: Role, term: u64, scope: KeyScope) {
         if role == Role::Candidate {
             let candidates = self.candidates.entry(term).or_default();
-            let is_new = candidates.insert(host);
+            let is_new = !candidates.contains(host);
+            candidates.insert(host);
             let is_second = is_new && candidates.len() == 2;
             self.hit_if(is_second, CoveragePoint::SplitVote);
         }

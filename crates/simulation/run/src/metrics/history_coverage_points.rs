@@ -1,11 +1,13 @@
 //! Coverage points derived from client requests and responses, which apply to any system.
 
+use litemap::LiteMap;
 use schism_checks::history::History;
 use schism_scenario::CoveragePoint;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{Event, EventKind, HostId, MessageId, Role, rng};
+use schism_trace::{Event, EventKind, HostId, HostSet, MessageId, Role, rng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tiny_sort::stable::sort_by;
 
 /// A node counts as deposed if another node acknowledges a write at least this long after the node's own last
 /// acknowledged write. In a system where every node acknowledges writes, no node is idle for this long.
@@ -36,9 +38,9 @@ pub(crate) struct ClientCoverage {
     last_leader: Option<LeaderAction>,
     reports_roles: bool,
     /// Deposed leaders that have not heard from another node since.
-    stale_leaders: BTreeSet<HostId>,
+    stale_leaders: HostSet,
     /// The (node, client host) pairs with a pending request.
-    pending: BTreeSet<(HostId, HostId)>,
+    pending: LiteMap<HostId, HostSet>,
     /// The responses in flight.
     in_flight: BTreeMap<MessageId, ClientMessage>,
     /// Requests to stale leaders. A request that arrives in several segments counts once.
@@ -59,7 +61,7 @@ impl ClientCoverage {
                 });
             }
         }
-        writes.sort_unstable_by(|left, right| right.cmp(left));
+        sort_by(&mut writes, |left, right| right.cmp(left));
 
         ClientCoverage {
             nodes,
@@ -78,7 +80,8 @@ impl ClientCoverage {
     /// were never read.
     pub(crate) fn into_counts(mut self) -> BTreeMap<CoveragePoint, u64> {
         // A response in several segments counts once.
-        let unread: BTreeSet<ClientMessage> = self.in_flight.values().copied().collect();
+        let mut unread: BTreeSet<ClientMessage> = BTreeSet::new();
+        unread.extend(self.in_flight.values());
         self.counts
             .insert(CoveragePoint::ResponseAfterTimeout, unread.len() as u64);
         self.counts
@@ -109,7 +112,7 @@ impl ClientCoverage {
             EventKind::Send {
                 to, message, payload, ..
             } if self.is_node(host) && !self.is_node(to) => {
-                self.pending.remove(&(host, to));
+                self.pending.entry(host).or_default().remove(to);
                 // The end of a stream is not a response.
                 let is_end_of_stream = payload == rng::hash_bytes(0, &[]);
                 if !is_end_of_stream {
@@ -128,7 +131,7 @@ impl ClientCoverage {
     fn on_delivery_to_node(&mut self, at: ScenarioTime, node: HostId, sender: HostId) {
         if self.is_node(sender) {
             // A deposed leader is no longer stale once it hears from another node.
-            self.stale_leaders.remove(&node);
+            self.stale_leaders.remove(node);
         } else {
             self.on_request(at, node, sender);
         }
@@ -144,8 +147,8 @@ impl ClientCoverage {
     }
 
     fn on_request(&mut self, at: ScenarioTime, node: HostId, client: HostId) {
-        self.pending.insert((node, client));
-        if self.stale_leaders.contains(&node) {
+        self.pending.entry(node).or_default().insert(client);
+        if self.stale_leaders.contains(node) {
             self.stale_requests.insert(ClientMessage { at, node, client });
         }
     }
@@ -155,18 +158,18 @@ impl ClientCoverage {
     }
 
     fn on_crash(&mut self, host: HostId) {
-        if self.pending.iter().any(|(node, _)| *node == host) {
+        if self.pending.get(&host).is_some_and(|clients| !clients.is_empty()) {
             self.record_hit(CoveragePoint::CrashWithRequestInFlight);
         }
 
-        self.pending.retain(|(node, _)| *node != host);
-        self.stale_leaders.remove(&host);
+        self.pending.remove(&host);
+        self.stale_leaders.remove(host);
         self.last_leader.take_if(|last| last.node == host);
     }
 
     /// Records that a node has acted as the leader. The previous one is deposed if it has been idle for at least `min_idle`.
     fn set_leader(&mut self, action: LeaderAction, min_idle: Duration) {
-        self.stale_leaders.remove(&action.node);
+        self.stale_leaders.remove(action.node);
 
         if let Some(previous) = self.last_leader
             && previous.node != action.node

@@ -8,12 +8,13 @@ pub(crate) mod write_outages;
 
 use crate::plan::RunPlan;
 use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
+use litemap::LiteMap;
 use schism_checks::history::History;
 use schism_faults::schedule::{FaultKind, FaultSchedule};
 use schism_scenario::{RunSettings, ScriptedOp};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, MessageId, MessageKind, Trace};
-use std::collections::{BTreeMap, BTreeSet};
+use schism_trace::{EventKind, HostId, HostSet, MessageId, MessageKind, Trace};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Counts message, link and process events.
@@ -21,7 +22,7 @@ pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounte
     let mut counters = RunCounters::default();
     let mut deliveries = DeliveryTracker::new(trace.names.len());
     // Hosts that have lost power, but whose resulting crash event has not been seen yet.
-    let mut without_power = BTreeSet::new();
+    let mut without_power = HostSet::EMPTY;
 
     for event in &trace.events {
         match event.kind {
@@ -34,7 +35,8 @@ pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounte
             EventKind::Drop { .. } => counters.messages_dropped += 1,
             EventKind::Deliver { from, message, .. } => deliveries.count(from, event.host, message, &mut counters),
             EventKind::Crash => {
-                let is_power_loss = without_power.remove(&event.host);
+                let is_power_loss = without_power.contains(event.host);
+                without_power.remove(event.host);
                 if !is_power_loss {
                     counters.crashes += 1;
                 }
@@ -73,7 +75,7 @@ fn count_fault(kind: &FaultKind, counters: &mut RunCounters) {
 /// Detects reordered and duplicated messages.
 struct DeliveryTracker {
     /// The highest message number delivered on each directed link.
-    newest: BTreeMap<(HostId, HostId), u32>,
+    newest: LiteMap<(HostId, HostId), u32>,
     /// The number of deliveries of each message, by sender and message number.
     deliveries: Vec<Vec<u8>>,
 }
@@ -81,7 +83,7 @@ struct DeliveryTracker {
 impl DeliveryTracker {
     fn new(hosts: usize) -> DeliveryTracker {
         DeliveryTracker {
-            newest: BTreeMap::new(),
+            newest: LiteMap::new(),
             deliveries: vec![Vec::new(); hosts],
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
+use litemap::LiteMap;
 use schism_faults::active_faults::affected_links;
 use schism_faults::message_chaos::MessageFaultKind;
 use schism_faults::schedule::FaultKind;
@@ -231,7 +232,7 @@ fn is_split_in_half(run: &CompletedRun) -> bool {
 
 /// Returns whether a request of this kind reached a node with a later term than its sender had.
 fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
-    let mut node_terms = BTreeMap::new();
+    let mut node_terms = LiteMap::new_vec();
     let mut request_terms = BTreeMap::new();
 
     for event in &run.trace.events {
@@ -255,7 +256,7 @@ fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
 
 /// Returns whether a node was elected with entries that no node had committed (Raft paper, figure 8).
 fn has_leader_with_backlog(run: &CompletedRun) -> bool {
-    let mut last_indices = BTreeMap::new();
+    let mut last_indices = LiteMap::new_vec();
     let mut commit_index = 0;
 
     for event in &run.trace.events {

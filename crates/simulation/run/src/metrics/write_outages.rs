@@ -15,6 +15,7 @@ use schism_trace::Trace;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use std::ops::Range;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// Returns the outage for each fault that started, in schedule order.
 pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: &History) -> Vec<WriteOutage> {
@@ -58,7 +59,7 @@ impl WriteTimes {
         let writes = || history.operations.iter().filter(|operation| operation.op.is_write());
         let acknowledged = writes().filter(|operation| operation.outcome().is_some());
         let mut acks: Vec<ScenarioTime> = acknowledged.map(|operation| operation.end).collect();
-        acks.sort_unstable();
+        sort(&mut acks);
         WriteTimes {
             waits: writes().map(|operation| operation.start..operation.end).collect(),
             acks,

@@ -253,7 +253,8 @@ impl CheckInput<'_> {
             });
         }
 
-        let non_linearizable_keys: BTreeSet<Key> = report.witnesses().map(|witness| witness.key).collect();
+        let mut non_linearizable_keys = BTreeSet::new();
+        non_linearizable_keys.extend(report.witnesses().map(|witness| witness.key));
         let split_brain = self.check_split_brain(&non_linearizable_keys);
         let mut violations = split_brain.violations;
 

@@ -11,6 +11,7 @@
 
 use super::data_loss::loss_times;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
+use litemap::LiteMap;
 use schism_checks::leader_tenures::{LeaderTenure, tenures};
 use schism_checks::majority_availability::ConnectedMajority;
 use schism_faults::active_faults::{ActiveFaults, DiskState, LinkState, LinkStatus, ProcessState};
@@ -21,8 +22,8 @@ use schism_faults::topology::TargetRole;
 use schism_sim::sim::SimulationSpec;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
-use std::collections::BTreeMap;
 use std::time::Duration;
+use tiny_sort::stable::sort_by_key;
 
 /// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
 /// nodes and random partitions may exceed the limit, in which case the run is inconclusive.
@@ -299,9 +300,9 @@ pub(crate) fn describe_faulty_leader(
 #[derive(Default)]
 struct SlowWrites {
     /// The extra latency of a write started now, by node.
-    extra: BTreeMap<HostId, Duration>,
+    extra: LiteMap<HostId, Duration>,
     /// For each node, the time by which all writes that started before its disk became faster will have completed.
-    end: BTreeMap<HostId, ScenarioTime>,
+    end: LiteMap<HostId, ScenarioTime>,
 }
 
 impl SlowWrites {
@@ -499,7 +500,7 @@ impl Connectivity {
             .map(|(_, nodes)| nodes.intersection(healthy))
             .collect();
         // Try the clients that reach the most nodes first.
-        reachable_sets.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
+        sort_by_key(&mut reachable_sets, |nodes| std::cmp::Reverse(nodes.len()));
 
         // The searches share one budget. If it runs out, a majority may exist although none was found.
         let mut sets_left = MAX_SETS_EXAMINED;

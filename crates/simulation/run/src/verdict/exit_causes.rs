@@ -11,6 +11,7 @@ use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind};
 use std::ops::Range;
 use std::time::Duration;
+use tiny_sort::stable::sort_by_key;
 
 /// The records of a run that can explain an exit.
 pub(crate) struct ExitCauses<'a> {
@@ -175,7 +176,7 @@ impl ExitCauses<'_> {
 /// Returns the length of the longest part of `window` that none of `periods` covers or divides.
 fn longest_gap(window: Range<ScenarioTime>, mut periods: Vec<Range<ScenarioTime>>) -> Duration {
     periods.retain(|period| period.start < window.end);
-    periods.sort_by_key(|period| period.start);
+    sort_by_key(&mut periods, |period| period.start);
 
     let mut longest = Duration::ZERO;
     let mut gap_start = window.start;

@@ -23,6 +23,7 @@ use schism_trace::{HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
@@ -89,11 +90,11 @@ impl CompletedRun {
 
     /// Returns the node to which each operation was first sent, by operation ID.
     pub fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
-        self.attempts
-            .iter()
-            .rev()
-            .map(|attempt| (attempt.operation, attempt.node))
-            .collect()
+        let mut nodes = BTreeMap::new();
+        for attempt in &self.attempts {
+            nodes.entry(attempt.operation).or_insert(attempt.node);
+        }
+        nodes
     }
 
     /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
@@ -450,8 +451,10 @@ impl RunOutcome {
 
     /// Returns the failed checks, sorted and without duplicates.
     pub fn failed_checks(&self) -> Vec<CheckName> {
-        let checks: BTreeSet<CheckName> = self.violations.iter().map(|violation| violation.check).collect();
-        checks.into_iter().collect()
+        let mut checks: Vec<CheckName> = self.violations.iter().map(|violation| violation.check).collect();
+        sort(&mut checks);
+        checks.dedup();
+        checks
     }
 
     /// Returns the result as a recording stores it.

@@ -13,6 +13,7 @@ use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// The time after an injected disk error within which a panic is the process's reaction to that error.
 ///
@@ -52,7 +53,9 @@ fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String>
         (PanicOrigin::Source(location), _) => Some(location.clone()),
         _ => None,
     });
-    locations.collect()
+    let mut distinct = BTreeSet::new();
+    distinct.extend(locations);
+    distinct
 }
 
 /// Returns a violation of `check` by a single node.
@@ -104,7 +107,7 @@ pub(super) fn count_own_stops(output: &SimOutput, tick: Duration) -> u64 {
 /// such a call.
 pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
     let calls = &output.limits.refused_calls;
-    let tolerated: BTreeSet<&str> = calls
+    let tolerated: Vec<&str> = calls
         .iter()
         .filter(|call| call.has_fallback || has_served_after(call, output, history))
         .map(|call| call.name.as_str())
@@ -112,7 +115,7 @@ pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<Refuse
 
     calls
         .iter()
-        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name.as_str()))
+        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(&call.name.as_str()))
         .cloned()
         .collect()
 }
@@ -145,8 +148,9 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
         return Ok(());
     }
 
-    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
-    let names: Vec<&str> = names.into_iter().collect();
+    let mut names: Vec<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
+    sort(&mut names);
+    names.dedup();
     let message = format!(
         "the simulator refused system calls that it does not implement ({}), which may be why {}",
         names.join(", "),
@@ -159,14 +163,14 @@ pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
 ///
 /// A fault may justify an exit. If the system `is_live` otherwise, the last attempt must have been free of faults.
 pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) -> Option<Violation> {
-    let nodes: BTreeSet<HostId> = output
+    let nodes: HostSet = output
         .exits
         .iter()
         .map(|exit| exit.host)
         .filter(|node| !excused.contains(*node))
         .collect();
 
-    for node in nodes {
+    for node in nodes.iter() {
         let failures_latest_first = final_failed_starts(output, node);
         let [last, _previous, ..] = failures_latest_first.as_slice() else {
             continue;

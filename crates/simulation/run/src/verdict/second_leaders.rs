@@ -117,7 +117,8 @@ impl CheckInput<'_> {
             .operations
             .iter()
             .filter(|operation| operation.op.is_write());
-        let by_id: BTreeMap<u32, &Operation> = writes.map(|write| (write.id, write)).collect();
+        let mut by_id = BTreeMap::new();
+        by_id.extend(writes.map(|write| (write.id, write)));
 
         let mut attempts = Vec::new();
         for attempt in &self.clients.attempts {
@@ -213,7 +214,8 @@ impl CheckInput<'_> {
     fn time_within_reach(&self, node: HostId, pair: &LeaderPair, step: Duration) -> Duration {
         let client_hosts = self.client_hosts();
         let attempts = self.write_attempts();
-        let writers: BTreeSet<u32> = self.during(pair, &attempts).map(|sent| sent.write.client).collect();
+        let mut writers = BTreeSet::new();
+        writers.extend(self.during(pair, &attempts).map(|sent| sent.write.client));
 
         // A client that waits for the result of a read sends nothing else.
         let is_concurrent_read =

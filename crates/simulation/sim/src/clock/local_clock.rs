@@ -6,9 +6,9 @@
 
 use crate::context::RunContext;
 use crate::mutex::lock;
+use litemap::LiteMap;
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, LocalTime, TrueTime};
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,11 +20,11 @@ pub(crate) struct Clocks {
     /// Whether `drifted` is non-empty. Checking this flag first avoids taking the lock on a hot path.
     have_drifted: AtomicBool,
     /// The clocks that have drifted at any point in the run.
-    drifted: Mutex<BTreeMap<HostId, Drift>>,
+    drifted: Mutex<LiteMap<HostId, Drift>>,
     /// Notified when the rate of a clock changes. Indexed by [`HostId`].
     rate_changes: Vec<Notify>,
     /// The offsets of the wall clocks, in nanoseconds.
-    offsets_ns: Mutex<BTreeMap<HostId, i64>>,
+    offsets_ns: Mutex<LiteMap<HostId, i64>>,
     /// Notified when an offset changes.
     steps: Notify,
 }

@@ -7,10 +7,10 @@
 
 use super::livelock_detection::LivelockDetector;
 use crate::mutex::lock;
+use litemap::LiteMap;
 use schism_trace::time::{DurationExt, ScenarioTime, TrueTime};
 use schism_trace::{EncodedState, Event, EventKind, HostId, HostSet, KeyScope, MessageId, Role, Trace};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 use tokio::runtime::Handle;
@@ -68,7 +68,7 @@ struct Log {
     /// Next sequence number, by host.
     seqs: Vec<u32>,
     /// The latest role of each host, by scope.
-    roles: BTreeMap<(HostId, KeyScope), (Role, u64)>,
+    roles: LiteMap<(HostId, KeyScope), (Role, u64)>,
     /// Whether any host has ever reported a role.
     has_roles: bool,
     /// The nodes that cannot be the leader.
@@ -466,14 +466,17 @@ fn forwarding_target(trace: &Trace, members: HostSet, node: HostId) -> Option<Ho
         return None;
     }
 
-    let links: BTreeSet<_> = recent_messages(trace, members).collect();
-    let receivers = |sender| links.iter().filter(move |(from, _)| *from == sender).map(|(_, to)| *to);
-    if receivers(node).count() != 1 {
+    let receivers = |sender| -> HostSet {
+        let sent = recent_messages(trace, members).filter(|(from, _)| *from == sender);
+        sent.map(|(_, to)| to).collect()
+    };
+    let peers = receivers(node);
+    if peers.len() != 1 {
         return None;
     }
 
-    let peer = receivers(node).next()?;
-    let reaches_all_nodes = receivers(peer).count() == members.len() - 1;
+    let peer = peers.iter().next()?;
+    let reaches_all_nodes = receivers(peer).len() == members.len() - 1;
     reaches_all_nodes.then_some(peer)
 }
 

@@ -29,7 +29,6 @@ use schism_faults::kinds::CorruptFile;
 use schism_faults::schedule::FaultSubject;
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId};
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -279,11 +278,11 @@ impl Disk {
 
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
-        let errors: BTreeMap<u32, u64> = if faults.has_single_errors {
+        let errors: Vec<(u32, u64)> = if faults.has_single_errors {
             self.context
                 .with_active_faults(|active| active.single_operation_disk_errors(self.host).collect())
         } else {
-            BTreeMap::new()
+            Vec::new()
         };
 
         let mut state = lock(&self.state);

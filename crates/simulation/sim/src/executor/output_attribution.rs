@@ -12,6 +12,7 @@ use std::fmt;
 use std::io::Write;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tiny_sort::stable::sort_by_key;
 
 /// The tag delimiter (ASCII record separator), which does not occur in ordinary text.
 const DELIMITER: char = '\u{1e}';
@@ -104,7 +105,7 @@ pub fn write_tag(host: &str, time: ScenarioTime) {
 /// tag or after the last is omitted.
 pub fn parse_tagged_output(stdout: &str, stderr: &str) -> Vec<(OutputTag, String)> {
     let mut lines: Vec<(OutputTag, String)> = [stdout, stderr].into_iter().flat_map(tagged_lines).collect();
-    lines.sort_by_key(|(tag, _)| tag.number);
+    sort_by_key(&mut lines, |(tag, _)| tag.number);
     lines
 }
 

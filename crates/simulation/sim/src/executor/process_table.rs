@@ -3,13 +3,14 @@
 use super::pause_gate::PauseGate;
 use crate::context::RunContext;
 use crate::mutex::lock;
+use litemap::LiteMap;
 use rand::Rng;
 use schism_faults::combined_effects::ProcessState;
 use schism_faults::effect::ElectionFault;
 use schism_trace::rng::{self, RngStream};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -161,9 +162,9 @@ pub struct ProcessTable {
     /// For each host, see [`ProcessTable::is_halted`].
     halted: Vec<AtomicBool>,
     /// The channel for election faults to the latest process of each node that supports them.
-    pub(crate) election_faults: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<ElectionFault>>>,
+    pub(crate) election_faults: Mutex<LiteMap<HostId, mpsc::UnboundedSender<ElectionFault>>>,
     /// Whether a `stop` fault has asked each process to shut down.
-    pub(crate) stop_requests: Mutex<BTreeMap<HostId, watch::Sender<bool>>>,
+    pub(crate) stop_requests: Mutex<LiteMap<HostId, watch::Sender<bool>>>,
     /// The random stream of each host that orders its ready tasks.
     task_order_rngs: Vec<Mutex<RngStream>>,
     panics: Mutex<Vec<NodePanic>>,

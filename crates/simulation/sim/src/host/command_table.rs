@@ -1,5 +1,6 @@
 //! The operator's commands that each node accepts, and their results so far.
 
+use litemap::LiteMap;
 use schism_faults::schedule::{FaultSubject, IneffectiveFault};
 use schism_trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,10 +29,10 @@ struct RequestedCommand {
 /// The commands of a run.
 #[derive(Default)]
 pub(super) struct CommandTable {
-    servers: BTreeMap<HostId, CommandServer>,
+    servers: LiteMap<HostId, CommandServer>,
     /// The number of times that each declared command has succeeded.
     pub(super) successes: BTreeMap<String, u64>,
-    requested: BTreeMap<String, RequestedCommand>,
+    requested: LiteMap<String, RequestedCommand>,
 }
 
 impl CommandTable {

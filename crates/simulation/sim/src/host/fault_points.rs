@@ -1,9 +1,9 @@
 //! The state of the fault points of a run. See [`buggify!`](crate::buggify).
 
 use crate::mutex::lock;
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +15,7 @@ const ENABLED_PPM: u32 = 500_000;
 pub struct FaultPoints {
     until_ns: AtomicU64,
     /// The number of times that each host has reached each enabled fault point.
-    calls: Mutex<BTreeMap<(HostId, &'static str), u64>>,
+    calls: Mutex<LiteMap<(HostId, &'static str), u64>>,
 }
 
 impl FaultPoints {

@@ -17,6 +17,7 @@ use crate::executor::process_table::{PanicOrigin, ProcessTable, SimulatorLimits}
 use crate::mutex::lock;
 use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
+use litemap::LiteMap;
 use schism_disk::crash_model::CrashModel;
 use schism_faults::active_faults::{ActiveFaults, ProcessState};
 use schism_faults::kinds::CorruptFile;
@@ -24,7 +25,6 @@ use schism_faults::message_chaos::MessageFault;
 use schism_faults::schedule::{FaultSubject, IneffectiveFault};
 use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId, HostSet};
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -65,10 +65,10 @@ pub struct SimState {
     output: Mutex<ProgramOutput>,
     assertions: Mutex<SdkAssertions>,
     /// The files to damage before their nodes restart.
-    pub(super) pending_damage: Mutex<BTreeMap<HostId, Vec<(FaultSubject, CorruptFile)>>>,
+    pub(super) pending_damage: Mutex<LiteMap<HostId, Vec<(FaultSubject, CorruptFile)>>>,
     pub(super) commands: Mutex<CommandTable>,
     /// The state that the active faults require of each process that has a name.
-    pub(super) named_processes: Mutex<BTreeMap<(HostId, String), watch::Sender<ProcessState>>>,
+    pub(super) named_processes: Mutex<LiteMap<(HostId, String), watch::Sender<ProcessState>>>,
     describes_messages: bool,
     crash_model: CrashModel,
     expects_disk_faults: AtomicBool,

@@ -1,6 +1,7 @@
 //! The open RPC connections of a run, and the processes that accept new ones.
 
 use super::link_model::ConnectionId;
+use litemap::LiteMap;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ pub(crate) struct ConnectionTable {
     last_id: u64,
     pub open: BTreeMap<ConnectionId, Endpoints>,
     /// The serving process of each host, identified by a run-wide serial number.
-    pub serving: BTreeMap<HostId, u64>,
+    pub serving: LiteMap<HostId, u64>,
     last_process: u64,
 }
 

@@ -1,6 +1,7 @@
 //! The bound datagram ports of a run and their receive queues.
 
 use super::message::MessageMeta;
+use litemap::LiteMap;
 use schism_trace::{HostId, MessageId};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -14,7 +15,7 @@ const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 pub(crate) struct DatagramTable {
     pub bound: BTreeMap<(HostId, u16), Arc<Mailbox>>,
     /// The next ephemeral port to try on each host.
-    next_ephemeral: BTreeMap<HostId, u16>,
+    next_ephemeral: LiteMap<HostId, u16>,
 }
 
 impl DatagramTable {

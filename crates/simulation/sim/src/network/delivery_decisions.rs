@@ -1,5 +1,6 @@
 //! Assignment of keys to messages, and the delivery decision for each key.
 
+use litemap::LiteMap;
 use schism_faults::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
 use schism_faults::schedule::MessageChaos;
 use schism_trace::{HostId, MessageKind};
@@ -12,7 +13,7 @@ pub(crate) struct DeliveryDecider {
     /// Explicit decisions, which replace the hashed ones.
     explicit: Option<BTreeMap<MessageKey, DeliveryDecision>>,
     /// The number of messages so far, by directed link and kind.
-    counts: BTreeMap<(HostId, HostId, MessageKind), u64>,
+    counts: LiteMap<(HostId, HostId, MessageKind), u64>,
     /// The hashed decisions for messages that their callers numbered. Such a key can recur, as in the replies to a
     /// duplicated request, and a recording holds only one decision per key.
     first_decisions: BTreeMap<MessageKey, DeliveryDecision>,
@@ -34,7 +35,7 @@ impl DeliveryDecider {
         DeliveryDecider {
             seed,
             explicit,
-            counts: BTreeMap::new(),
+            counts: LiteMap::new(),
             first_decisions: BTreeMap::new(),
             message_faults: Vec::new(),
         }

@@ -34,8 +34,9 @@ use schism_faults::message_chaos::DeliveryDecision;
 use schism_trace::DropReason;
 use schism_trace::time::TrueTime;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The initial retransmission timeout of a segment (Linux's minimum). It doubles with each attempt (RFC
 /// 6298, section 5.5).
@@ -555,9 +556,10 @@ impl<M: Clone> DirectedLink<M> {
 
         // A closed connection is forgotten once none of its frames waits to depart.
         let waiting = self.departing.copies().chain(&self.blocked);
-        let used: BTreeSet<ConnectionId> = waiting.filter_map(|copy| copy.policy.frame_connection()).collect();
+        let mut used: Vec<ConnectionId> = waiting.filter_map(|copy| copy.policy.frame_connection()).collect();
+        sort(&mut used);
         self.connections.retain(|connection_id, connection| {
-            connection.stage != ConnectionStage::Closed || used.contains(connection_id)
+            connection.stage != ConnectionStage::Closed || used.binary_search(connection_id).is_ok()
         });
     }
 
@@ -628,7 +630,7 @@ impl<M: Clone> DirectedLink<M> {
             lost.extend(arriving.extract(|copy, at| is_lost(copy, Some(at))));
         }
 
-        lost.sort_by_key(|copy| copy.number);
+        sort_by_key(&mut lost, |copy| copy.number);
         lost.into_iter()
             .map(|copy| LinkEffect::Lost(copy.message, reason))
             .collect()

@@ -15,6 +15,7 @@ use super::sim_network::Network;
 use crate::clock::local_clock::Clocks;
 use crate::executor::host_task;
 use crate::mutex::lock;
+use litemap::LiteMap;
 use schism_trace::time::TrueTime;
 use schism_trace::{DropReason, EventKind, HostId, MessageKind};
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ pub struct RpcTransport {
     id: HostId,
     network: Arc<Network>,
     clocks: Arc<Clocks>,
-    peers: Mutex<BTreeMap<HostId, Arc<Peer>>>,
+    peers: Mutex<LiteMap<HostId, Arc<Peer>>>,
     next_call: AtomicU64,
     /// The request queue, once the process has started serving.
     requests: Mutex<Option<RequestSender>>,

@@ -31,9 +31,9 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep_until};
 
 /// The executor for all hosts except `HostId::WORLD`.
-pub(crate) struct SharedRuntimeExecutor<W> {
+pub(crate) struct SharedRuntimeExecutor {
     slots: Vec<HostSlot>,
-    workload: Rc<W>,
+    workload: Rc<dyn SimWorkload>,
 }
 
 struct HostSlot {
@@ -75,9 +75,9 @@ impl Wake for HostWaker {
     }
 }
 
-impl<W: SimWorkload> SharedRuntimeExecutor<W> {
+impl SharedRuntimeExecutor {
     /// Starts the process of each host. A host that becomes ready wakes `executor_waker`.
-    fn start_all(hosts: Vec<Host>, workload: Rc<W>, executor_waker: &Arc<Mutex<Option<Waker>>>) -> Self {
+    fn start_all(hosts: Vec<Host>, workload: Rc<dyn SimWorkload>, executor_waker: &Arc<Mutex<Option<Waker>>>) -> Self {
         let slot = |host| HostSlot {
             host,
             tasks: None,
@@ -128,7 +128,7 @@ impl<W: SimWorkload> SharedRuntimeExecutor<W> {
     }
 }
 
-impl<W: SimWorkload> ProcessControl for SharedRuntimeExecutor<W> {
+impl ProcessControl for SharedRuntimeExecutor {
     fn crash(&mut self, id: HostId) {
         let HostSlot { host, tasks, .. } = self.slot(id);
         host.enter(|| drop(tasks.take()));
@@ -153,13 +153,13 @@ impl<W: SimWorkload> ProcessControl for SharedRuntimeExecutor<W> {
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the hosts until the controller ends the run.
-pub(crate) fn run<W: SimWorkload + 'static>(
+pub(crate) fn run(
     spec: &SimulationSpec,
     hosts: Vec<Host>,
-    workload: &Rc<W>,
-    controller: RunController<W>,
+    workload: &Rc<dyn SimWorkload>,
+    controller: RunController,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<RunController<W>, SimulationError> {
+) -> Result<RunController, SimulationError> {
     let runtime = OwnedRuntime::new(&runtime_seed(spec.seed));
     let controller = Rc::new(RefCell::new(controller));
 
@@ -186,10 +186,10 @@ fn runtime_seed(seed: u64) -> [u8; 32] {
 
 /// Runs the main event loop: applies due faults, polls ready hosts in seeded order, and then sleeps until the next
 /// event. Returns when the run ends.
-async fn event_loop<W: SimWorkload>(
+async fn event_loop(
     hosts: Vec<Host>,
-    workload: Rc<W>,
-    controller: Rc<RefCell<RunController<W>>>,
+    workload: Rc<dyn SimWorkload>,
+    controller: Rc<RefCell<RunController>>,
     seed: u64,
 ) {
     let executor_waker: Arc<Mutex<Option<Waker>>> = Arc::default();
@@ -232,9 +232,9 @@ async fn event_loop<W: SimWorkload>(
 }
 
 /// Polls the hosts until none has anything left to do at `now`. Returns whether the run has ended.
-fn run_until_idle<W: SimWorkload>(
-    executor: &mut SharedRuntimeExecutor<W>,
-    controller: &mut RunController<W>,
+fn run_until_idle(
+    executor: &mut SharedRuntimeExecutor,
+    controller: &mut RunController,
     order: &mut RngStream,
     now: TrueTime,
 ) -> bool {

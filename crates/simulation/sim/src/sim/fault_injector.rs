@@ -11,15 +11,16 @@ use crate::executor::host_task::RESTART_DELAY;
 use crate::executor::process_table::NodePanic;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use litemap::LiteMap;
 use schism_faults::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState};
 use schism_faults::executed_schedule;
 use schism_faults::schedule::{Fault, FaultSchedule, FaultSubject, IneffectiveFault};
 use schism_faults::timeline::TransitionKind;
 use schism_trace::time::{ScenarioTime, TrueTime};
 use schism_trace::{EventKind, HostId, HostSet, Trace};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tiny_sort::stable::sort_by_key;
 
 /// The part of an instant in which the simulator acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,9 +50,9 @@ pub(crate) struct FaultInjector {
     /// The panics so far.
     pub(super) panics: Vec<NodePanic>,
     /// The restart time of each process that has panicked or exited.
-    restart_times: BTreeMap<HostId, TrueTime>,
+    restart_times: LiteMap<HostId, TrueTime>,
     /// The last such restart of each node since a fault has ended.
-    last_restarts: BTreeMap<HostId, Restart>,
+    last_restarts: LiteMap<HostId, Restart>,
 }
 
 impl FaultInjector {
@@ -70,8 +71,8 @@ impl FaultInjector {
             sim_state,
             hosts,
             panics: Vec::new(),
-            restart_times: BTreeMap::new(),
-            last_restarts: BTreeMap::new(),
+            restart_times: LiteMap::new(),
+            last_restarts: LiteMap::new(),
         }
     }
 
@@ -128,7 +129,7 @@ impl FaultInjector {
             // The fault may be why a process could not run, and the system must not be blamed for the back-off.
             if transition.kind == TransitionKind::End {
                 self.last_restarts.clear();
-                for restart in self.restart_times.values_mut() {
+                for (_, restart) in &mut self.restart_times {
                     *restart = (*restart).min(now + RESTART_DELAY);
                 }
             }
@@ -247,8 +248,9 @@ impl FaultInjector {
         // their faults started, as the recorded schedule does.
         let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
         let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
-        self.transitions
-            .sort_by_key(|transition| std::cmp::Reverse((transition.time, transition.kind, rank(transition.fault))));
+        sort_by_key(&mut self.transitions, |transition| {
+            std::cmp::Reverse((transition.time, transition.kind, rank(transition.fault)))
+        });
     }
 
     /// Returns the schedule as executed, and renumbers the faults in `trace` and `reports` to match it.
@@ -309,7 +311,7 @@ impl FaultInjector {
     fn update_faults(
         &mut self,
         processes: &mut impl ProcessControl,
-        change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, TrueTime>),
+        change: impl FnOnce(&mut ActiveFaults, &mut LiteMap<HostId, TrueTime>),
     ) {
         let before = self.states();
         self.sim_state

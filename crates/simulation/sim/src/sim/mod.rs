@@ -77,10 +77,26 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     workload: &Rc<W>,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<(SimOutput, W::Output), SimulationError> {
+    // Generic code would be compiled again for each workload.
+    let mut result = None;
+    let mut finish_workload = |recorder: &EventRecorder| result = Some(workload.finish(recorder));
+    let output = simulate_workload(spec, workload.clone(), should_continue, &mut finish_workload)?;
+    Ok((
+        output,
+        result.expect("a run that has an output has finished its workload"),
+    ))
+}
+
+fn simulate_workload(
+    spec: &SimulationSpec,
+    workload: Rc<dyn SimWorkload>,
+    should_continue: &dyn Fn() -> bool,
+    finish_workload: &mut dyn FnMut(&EventRecorder),
+) -> Result<SimOutput, SimulationError> {
     let _interposition = ensure_tokio_is_seeded(spec.seed)?;
 
-    let simulator = select_simulator(spec, &**workload);
-    let sim_state = Arc::new(create_state(spec, &**workload, simulator)?);
+    let simulator = select_simulator(spec, &*workload);
+    let sim_state = Arc::new(create_state(spec, &*workload, simulator)?);
     // Dropping this guard drops the values of `Host::run_local`, so that the next run cannot see them.
     let _run_locals = RunLocals;
     let hosts: Vec<Host> = (0..spec.topology.host_count() as u16)
@@ -102,22 +118,22 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let controller = RunController::new(spec, sim_state.clone(), hosts.clone(), workload.clone());
     let result = schism_interpose::with_coarse_clock(|| match simulator {
         _ if workload.needs_runtime_per_host() => {
-            per_host_runtime::run(spec, &hosts, workload, controller, &before_step)
+            per_host_runtime::run(spec, &hosts, &workload, controller, &before_step)
         }
-        Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, workload, controller, &before_step),
-        Some(SimulatorKind::Fast) | None => fast_simulator::run(spec, hosts, workload, controller, &before_step),
+        Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, &workload, controller, &before_step),
+        Some(SimulatorKind::Fast) | None => fast_simulator::run(spec, hosts, &workload, controller, &before_step),
     });
 
     // The reason for an abort takes precedence over the executor's result.
     let output = check_not_aborted(&sim_state)
         .and(result)
-        .map(|controller| finish(controller, workload, simulator));
+        .map(|controller| finish(controller, finish_workload, simulator));
     step_counter.end();
     output
 }
 
 /// Returns the simulator that carries the messages, or `None` if the executor with a runtime per host does so itself.
-fn select_simulator(spec: &SimulationSpec, workload: &impl SimWorkload) -> Option<SimulatorKind> {
+fn select_simulator(spec: &SimulationSpec, workload: &dyn SimWorkload) -> Option<SimulatorKind> {
     if workload.needs_turmoil() {
         Some(SimulatorKind::Turmoil)
     } else if workload.needs_runtime_per_host() {
@@ -145,7 +161,7 @@ fn ensure_tokio_is_seeded(seed: u64) -> Result<Option<schism_interpose::Interpos
 
 fn create_state(
     spec: &SimulationSpec,
-    workload: &impl SimWorkload,
+    workload: &dyn SimWorkload,
     simulator: Option<SimulatorKind>,
 ) -> Result<SimState, SimulationError> {
     let recorder = EventRecorder::new(spec.topology.host_names.clone(), spec.topology.node_count)
@@ -196,11 +212,11 @@ fn check_event_limit(sim_state: &SimState, spec: &SimulationSpec) -> Result<(), 
 /// The minimum age at which an undelivered message counts as lost when the run ends.
 const DELIVERY_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-fn finish<W: SimWorkload>(
-    controller: RunController<W>,
-    workload: &Rc<W>,
+fn finish(
+    controller: RunController,
+    finish_workload: &mut dyn FnMut(&EventRecorder),
     simulator: Option<SimulatorKind>,
-) -> (SimOutput, W::Output) {
+) -> SimOutput {
     let RunController {
         sim_state,
         mut injector,
@@ -210,14 +226,14 @@ fn finish<W: SimWorkload>(
 
     injector.stop_patterns(ended_at);
     sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
-    let record = workload.finish(sim_state.recorder());
+    finish_workload(sim_state.recorder());
 
     let mut trace = sim_state.recorder().take_trace();
     let message_faults = sim_state.network().take_message_faults();
     let mut ineffective = sim_state.ineffective_faults();
     let schedule = injector.executed_schedule(&mut trace, &mut ineffective);
 
-    let output = SimOutput {
+    SimOutput {
         simulator,
         trace,
         schedule,
@@ -235,6 +251,5 @@ fn finish<W: SimWorkload>(
         inputs: sim_state.with_inputs(std::mem::take),
         program_output: sim_state.take_output(),
         assertions: sim_state.assertions(),
-    };
-    (output, record)
+    }
 }

@@ -12,11 +12,11 @@ use schism_faults::trigger::TriggerEvent;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role, rng};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// The resolution of a pattern's clock. A recording cannot hold finer times.
 pub(super) const RESOLUTION: Duration = Duration::from_millis(1);
@@ -36,7 +36,7 @@ struct Activity {
 #[derive(Default)]
 struct SeenTriggers {
     events: usize,
-    triggers: BTreeSet<TriggerEvent>,
+    triggers: Vec<TriggerEvent>,
 }
 
 /// A pattern's interface to the simulation.
@@ -134,12 +134,13 @@ impl PatternContext {
                     continue;
                 }
                 if events.iter().any(|event| self.firing_node(trigger, event).is_some()) {
-                    seen.triggers.insert(trigger);
+                    seen.triggers.push(trigger);
                 }
             }
         });
 
-        seen.triggers.iter().copied().collect()
+        sort(&mut seen.triggers);
+        seen.triggers.clone()
     }
 
     /// Returns the node on which `event` fires `trigger`, if it does.

@@ -13,11 +13,11 @@ use super::workload::SimWorkload;
 use crate::executor::{output_attribution, panic_capture};
 use crate::host::sim_state::SimState;
 use crate::host::{Host, SimStateAccess};
+use litemap::LiteMap;
 use rand::Rng;
 use schism_trace::time::TrueTime;
 use schism_trace::{HostId, rng};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ struct PerHostExecutor<'a> {
     now: TrueTime,
     tick: Duration,
     sim_state: Arc<SimState>,
-    hosts: BTreeMap<HostId, IsolatedHost<'a>>,
+    hosts: LiteMap<HostId, IsolatedHost<'a>>,
 }
 
 /// A host with its own runtime.
@@ -53,7 +53,7 @@ struct DiskStall {
 }
 
 impl<'a> IsolatedHost<'a> {
-    fn boot<W: SimWorkload>(seed: u64, host: Host, workload: &'a W) -> IsolatedHost<'a> {
+    fn boot(seed: u64, host: Host, workload: &'a dyn SimWorkload) -> IsolatedHost<'a> {
         let process_host = host.clone();
         let seeds = RefCell::new(rng::stream(seed, &format!("runtimes of {}", host.name())));
         let start = move || {
@@ -121,7 +121,7 @@ impl PerHostExecutor<'_> {
         let now = self.now;
         let recorder = self.sim_state.recorder();
 
-        for isolated in self.hosts.values_mut() {
+        for (_, isolated) in &mut self.hosts {
             let host = &isolated.host;
 
             // Between hosts, no runtime is current to provide the time.
@@ -201,19 +201,19 @@ impl ProcessControl for PerHostExecutor<'_> {
 }
 
 /// Runs the hosts tick by tick until the controller ends the run.
-pub(crate) fn run<W: SimWorkload>(
+pub(crate) fn run(
     spec: &SimulationSpec,
     hosts: &[Host],
-    workload: &Rc<W>,
-    mut controller: RunController<W>,
+    workload: &Rc<dyn SimWorkload>,
+    mut controller: RunController,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<RunController<W>, SimulationError> {
+) -> Result<RunController, SimulationError> {
     let mut turmoil = workload.needs_turmoil().then(|| TurmoilNetwork::new(spec, hosts));
     let mut executor = PerHostExecutor {
         now: TrueTime::ZERO,
         tick: turmoil.as_ref().map_or(tick_duration(spec), TurmoilNetwork::tick),
         sim_state: hosts[0].sim_state().clone(),
-        hosts: BTreeMap::new(),
+        hosts: LiteMap::new(),
     };
     for id in spec.topology.all_hosts().iter() {
         let isolated = IsolatedHost::boot(spec.seed, hosts[id.index()].clone(), &**workload);

@@ -26,7 +26,7 @@ pub(super) trait ProcessControl {
 }
 
 /// Starts a host's process in the current runtime and `LocalSet`.
-pub(super) fn start_process<W: SimWorkload>(host: &Host, workload: &W) {
+pub(super) fn start_process(host: &Host, workload: &dyn SimWorkload) {
     host.boot();
     if !host.sim_state().is_node(host.id()) {
         host.spawn(workload.client_process(host.clone()));

@@ -17,10 +17,10 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The controller of one run.
-pub(crate) struct RunController<W> {
+pub(crate) struct RunController {
     pub sim_state: Arc<SimState>,
     pub injector: FaultInjector,
-    workload: Rc<W>,
+    workload: Rc<dyn SimWorkload>,
     quiet_from: ScenarioTime,
     /// The time at which the workload was last polled.
     last_poll: TrueTime,
@@ -30,13 +30,13 @@ pub(crate) struct RunController<W> {
     pub ended_at: ScenarioTime,
 }
 
-impl<W: SimWorkload> RunController<W> {
+impl RunController {
     pub(crate) fn new(
         spec: &SimulationSpec,
         sim_state: Arc<SimState>,
         hosts: Vec<Host>,
-        workload: Rc<W>,
-    ) -> RunController<W> {
+        workload: Rc<dyn SimWorkload>,
+    ) -> RunController {
         let injector = FaultInjector::new(spec, sim_state.clone(), hosts);
         let quiet_from = spec.quiet_period_start();
 

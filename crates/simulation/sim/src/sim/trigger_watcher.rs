@@ -5,6 +5,7 @@
 
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use litemap::LiteMap;
 use schism_faults::executed_schedule::{self, TriggerFiring};
 use schism_faults::schedule::{Fault, FaultSchedule, Trigger};
 use schism_faults::schedule_validation::validate_schedule;
@@ -13,7 +14,7 @@ use schism_faults::trigger::TriggerEvent;
 use schism_trace::rng;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A watcher for the triggered faults that have not fired yet.
@@ -24,7 +25,7 @@ pub(crate) struct TriggerWatcher {
     /// The number of events examined so far.
     examined_events: usize,
     /// The time at which each node last received a message from another node.
-    last_heard: BTreeMap<HostId, ScenarioTime>,
+    last_heard: LiteMap<HostId, ScenarioTime>,
     /// Messages without a payload, which close streams.
     stream_closes: BTreeSet<MessageId>,
     /// The number of writes that clients have seen acknowledged, or `None` if the nodes record their acknowledgements.
@@ -104,7 +105,7 @@ impl TriggerWatcher {
             workload_end,
             pending,
             examined_events: 0,
-            last_heard: BTreeMap::new(),
+            last_heard: LiteMap::new(),
             stream_closes: BTreeSet::new(),
             write_acks: Some(0),
         }

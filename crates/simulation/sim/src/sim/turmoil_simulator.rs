@@ -15,10 +15,10 @@ use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::host::{Host, SimStateAccess};
+use litemap::LiteMap;
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, TrueTime};
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
@@ -36,13 +36,13 @@ const PORT: u16 = 7000;
 const SOCKET_CAPACITY: usize = 1 << 24;
 
 /// Runs the hosts tick by tick until the controller ends the run.
-pub(crate) fn run<W: SimWorkload>(
+pub(crate) fn run(
     spec: &SimulationSpec,
     hosts: &[Host],
-    workload: &Rc<W>,
-    mut controller: RunController<W>,
+    workload: &Rc<dyn SimWorkload>,
+    mut controller: RunController,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<RunController<W>, SimulationError> {
+) -> Result<RunController, SimulationError> {
     let mut cluster = TurmoilCluster::new(spec, hosts, tick_duration(spec), |host| {
         start_process(host, &**workload)
     });
@@ -108,7 +108,7 @@ struct TurmoilCluster<'a> {
     hosts: &'a [Host],
     network: Rc<UdpNetwork>,
     /// The state of turmoil's link between each pair of hosts `(a, b)`.
-    partitions: BTreeMap<(HostId, HostId), DroppedDirections>,
+    partitions: LiteMap<(HostId, HostId), DroppedDirections>,
 }
 
 /// The directions in which turmoil drops the messages between two hosts.
@@ -156,7 +156,7 @@ impl<'a> TurmoilCluster<'a> {
             max_datagram: Cell::new(0),
         });
 
-        let mut partitions = BTreeMap::new();
+        let mut partitions = LiteMap::new_vec();
         // The host at index 0 is `HostId::WORLD`, which has no process.
         for (index, host) in hosts.iter().enumerate().skip(1) {
             let network = network.clone();

@@ -14,7 +14,9 @@ use std::time::Duration;
 /// starts.
 pub trait SimWorkload {
     /// The result of the workload.
-    type Output;
+    type Output
+    where
+        Self: Sized;
 
     /// Returns the process of a node. Called again on each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
@@ -75,7 +77,9 @@ pub trait SimWorkload {
     }
 
     /// Records the final states and returns the workload's result. Called once, at the end of the run.
-    fn finish(&self, recorder: &EventRecorder) -> Self::Output;
+    fn finish(&self, recorder: &EventRecorder) -> Self::Output
+    where
+        Self: Sized;
 }
 
 impl<F: Fn(Host) -> ProcessFuture> SimWorkload for F {

@@ -5,6 +5,7 @@
 use super::FormatError;
 use schism_checks::history::columnar::InternedValue;
 use std::borrow::Cow;
+use tiny_sort::stable::sort;
 
 /// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -345,14 +346,14 @@ impl<'a> EdnReader<'a> {
             entries.push((key, value));
         }
 
-        entries.sort();
+        sort(&mut entries);
         Ok(Edn::Map(entries))
     }
 
     fn set(&mut self, depth: usize) -> Result<Edn, FormatError> {
         self.offset += 1;
         let mut elements = self.sequence(depth)?;
-        elements.sort();
+        sort(&mut elements);
         Ok(Edn::Set(elements))
     }
 

@@ -10,6 +10,7 @@
 use super::FormatError;
 use super::edn_parser::Edn;
 use super::raw_history::{EventType, RawEvent};
+use tiny_sort::stable::sort_by_key;
 
 /// The fields of an event that indicate its position in the history.
 #[derive(Debug, Clone, Default)]
@@ -157,7 +158,7 @@ pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<Raw
         sorted.push((index, event));
         preceding_index = index;
     }
-    sorted.sort_by_key(|(index, _)| *index);
+    sort_by_key(&mut sorted, |(index, _)| *index);
 
     check_distinct_indices(&sorted)?;
     Ok(sorted.into_iter().map(|(_, event)| event).collect())

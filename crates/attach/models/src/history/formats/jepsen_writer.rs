@@ -8,6 +8,7 @@ use schism_checks::history::columnar::{
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use tiny_sort::stable::sort;
 
 /// Formats a history as Jepsen events with independent keys.
 ///
@@ -81,7 +82,7 @@ fn sorted_events(columns: &ColumnarHistory) -> Vec<Event> {
             events.push(Event { time, phase, row });
         }
     }
-    events.sort();
+    sort(&mut events);
     events
 }
 

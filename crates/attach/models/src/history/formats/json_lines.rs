@@ -26,6 +26,7 @@ use serde::de::{self, Deserializer, MapAccess, Visitor};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
+use tiny_sort::stable::sort;
 
 /// The schema of a JSON history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -155,7 +156,7 @@ fn find_duplicate(ids: &[u32]) -> Option<u32> {
     }
 
     let mut sorted = ids.to_vec();
-    sorted.sort_unstable();
+    sort(&mut sorted);
     sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }
 

@@ -24,6 +24,7 @@ use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::{BTreeMap, VecDeque};
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The maximum number of values to list when explaining why the queue was not empty.
 const MAX_LISTED_ITEMS: usize = 3;
@@ -267,7 +268,7 @@ impl<'a> QueueHistory<'a> {
     fn due_items(&self, items: &[QueueItem], drained_from: Option<u64>) -> Vec<(u64, usize)> {
         let mut due: Vec<(u64, usize)> = self.deadlines(items).into_iter().zip(0..).collect();
         due.retain(|&(deadline, item)| items[item].dequeue.is_none() && deadline < drained_from.unwrap_or(u64::MAX));
-        due.sort();
+        sort(&mut due);
         due
     }
 
@@ -296,7 +297,7 @@ impl<'a> QueueHistory<'a> {
         let mut limits: Vec<Limit> = of_items.chain(of_empty).collect();
 
         // An item that is subject to one limit is also subject to those that start later.
-        limits.sort();
+        sort(&mut limits);
         let mut earliest_deadline = u64::MAX;
         for limit in limits.iter_mut().rev() {
             earliest_deadline = earliest_deadline.min(limit.deadline);
@@ -315,9 +316,9 @@ impl<'a> QueueHistory<'a> {
     /// Finds an item that was enqueued before another, but was still in the queue after the other was dequeued.
     fn find_overtaken(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut by_end: Vec<&QueueItem> = items.iter().collect();
-        by_end.sort_by_key(|item| item.latest_entry);
+        sort_by_key(&mut by_end, |item| item.latest_entry);
         let mut by_start: Vec<&QueueItem> = items.iter().collect();
-        by_start.sort_by_key(|item| item.earliest_entry);
+        sort_by_key(&mut by_start, |item| item.earliest_entry);
 
         let mut enqueued = by_end.into_iter().peekable();
         // Among the items that certainly entered the queue before `later`, the one that stayed until the latest time.
@@ -342,7 +343,7 @@ impl<'a> QueueHistory<'a> {
     fn find_overtaken_in_drain(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut dequeued: Vec<(Dequeue, &QueueItem)> =
             items.iter().filter_map(|item| Some((item.dequeue?, item))).collect();
-        dequeued.sort_by_key(|(dequeue, _)| *dequeue);
+        sort_by_key(&mut dequeued, |(dequeue, _)| *dequeue);
 
         // Each chunk holds the items that one operation returned, in the order in which it returned them.
         for drain in dequeued.chunk_by(|(left, _), (right, _)| left.at == right.at) {
@@ -369,7 +370,7 @@ impl<'a> QueueHistory<'a> {
             .iter()
             .filter(|item| item.latest_entry < item.earliest_exit)
             .collect();
-        present.sort_by_key(|item| item.latest_entry);
+        sort_by_key(&mut present, |item| item.latest_entry);
 
         let spans = non_empty_spans(&present);
 

@@ -7,6 +7,7 @@
 use crate::history::ColumnarHistory;
 use crate::linearizability::{KeyVerdict, LinearizabilityReport};
 use schism_trace::time::ScenarioTime;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// An operation and its linearization point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub fn merged_linearization(
     report: &LinearizabilityReport,
 ) -> Option<Vec<LinearizationPoint>> {
     let mut rows_by_id: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
-    rows_by_id.sort();
+    sort(&mut rows_by_id);
     let start_of = |id: u32| {
         let position = rows_by_id
             .binary_search_by_key(&id, |(id, _)| *id)
@@ -52,6 +53,6 @@ pub fn merged_linearization(
     }
 
     // A stable sort preserves the order within each key.
-    points.sort_by_key(|point| point.at);
+    sort_by_key(&mut points, |point| point.at);
     Some(points)
 }

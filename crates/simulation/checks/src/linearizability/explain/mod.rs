@@ -15,6 +15,7 @@ use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, INITIAL_CLIENT, OperationRow, RegisterCall};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// Explains a witness in one sentence, with clients, values and times.
 pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &WitnessReason) -> String {
@@ -274,7 +275,7 @@ impl Explainer<'_> {
             })
             .collect();
         let write_count = written.len();
-        written.sort();
+        sort(&mut written);
         written.dedup();
         if written.len() < write_count {
             return " (every order was tried because some values were written more than once)";

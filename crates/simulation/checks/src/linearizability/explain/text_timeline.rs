@@ -8,6 +8,7 @@ use crate::linearizability::Witness;
 use crate::linearizability::violation_witness::WitnessReason;
 use schism_trace::time::ScenarioTime;
 use std::fmt::Write;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// The level of detail at which to render a long witness or linearization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -228,7 +229,7 @@ fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
     let breaking = ids.first().and_then(row_of);
     let focus = breaking.map_or(witness.at, |row| row.start);
     let distance = |time: ScenarioTime| time.max(focus) - time.min(focus);
-    rows.sort_by_key(|row| (distance(row.start), row.id));
+    sort_by_key(&mut rows, |row| (distance(row.start), row.id));
 
     if let Some(observed) = breaking.and_then(observed_value) {
         let writes = rows.iter().filter(|row| writes_value(row, observed));
@@ -361,7 +362,7 @@ impl Timeline {
         let mut axis = operation_ticks(&rows);
         let nemesis_events = nemesis_events_during(&columns.nemesis_events, &axis);
         axis.extend(nemesis_events.iter().map(|event| Tick::start(event.at)));
-        axis.sort();
+        sort(&mut axis);
         axis.dedup();
 
         let nemesis_rows = nemesis_events.iter().map(|event| TimelineRow::Nemesis {

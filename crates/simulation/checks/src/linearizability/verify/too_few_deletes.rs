@@ -4,6 +4,7 @@ use super::super::{ChainLifetime, RequiredDelete};
 use super::{CertificateError, OperationRow, count_writes, observed_state, precedence_cycle, written_state};
 use crate::history::columnar::CompletionType;
 use schism_trace::time::ScenarioTime;
+use tiny_sort::stable::sort_by_key;
 
 /// A time interval. At equal times, invocations precede completions.
 #[derive(Debug, Clone, Copy)]
@@ -92,7 +93,7 @@ fn disjoint_delete_windows(
         windows.push(delete_window(rows, key_history, lifetimes, need)?);
     }
 
-    windows.sort_by_key(|window| window.low);
+    sort_by_key(&mut windows, |window| window.low);
     if windows.windows(2).any(|pair| pair[1].low <= pair[0].high) {
         return Err(CertificateError::SharedDelete);
     }

@@ -26,6 +26,7 @@ use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, LogPosition, Trace};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tiny_sort::stable::sort_by_key;
 
 /// The options of [`check_reported`]. Each enables more rules than the default has.
 #[derive(Debug, Clone, Copy, Default)]
@@ -180,7 +181,7 @@ fn check_invariant(
     }
     .into();
     // As in the other rules, the node that is at fault comes first.
-    certificate.nodes.sort_by_key(|node| *node != event.host);
+    sort_by_key(&mut certificate.nodes, |node| *node != event.host);
     certificate.terms.clear();
     Some(violation)
 }

@@ -2,6 +2,7 @@
 
 use super::replication::committable_entries;
 use crate::raft::replicas::{ClusterState, LeaderId, LogEnd, ReplicaState};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +21,9 @@ pub(super) struct Process {
     /// The nodes that may have told the process of their vote for it in this term.
     pub voters: HostSet,
     /// The highest index that each node may have acknowledged to the process in this term.
-    pub acknowledged: BTreeMap<HostId, u64>,
+    pub acknowledged: LiteMap<HostId, u64>,
     /// The highest term in which each node has sent a message that the process received.
-    pub heard_terms: BTreeMap<HostId, u64>,
+    pub heard_terms: LiteMap<HostId, u64>,
     /// The term of the sender of the last message.
     pub last_heard_term: u64,
     /// The sender of the last message, if that was a node.
@@ -38,9 +39,9 @@ pub(super) struct Process {
     /// The time at which the process last became leader.
     pub elected_at: ScenarioTime,
     /// For each node, the time at which it sent the newest message that the process has received.
-    heard_until: BTreeMap<HostId, ScenarioTime>,
+    heard_until: LiteMap<HostId, ScenarioTime>,
     /// For each node, the start of the newest round trip from the process to that node and back.
-    round_trip_starts: BTreeMap<HostId, ScenarioTime>,
+    round_trip_starts: LiteMap<HostId, ScenarioTime>,
 }
 
 impl Process {
@@ -206,7 +207,10 @@ impl Observations {
             EventKind::SnapshotBuilt { upto, .. } => process.new_snapshot = upto,
             EventKind::Truncate { from } => {
                 let deleted = before.node(host).log.range(from..);
-                process.truncated_terms = deleted.map(|(index, entry)| (*index, entry.leader.term)).collect();
+                process.truncated_terms.clear();
+                process
+                    .truncated_terms
+                    .extend(deleted.map(|(index, entry)| (*index, entry.leader.term)));
                 self.records[host.index()]
                     .counted_entry
                     .take_if(|entry| entry.index >= from);
@@ -382,7 +386,7 @@ impl Observations {
 }
 
 /// Raises the entry of `node` to at least `value`.
-fn raise<T: Copy + Default + Ord>(values: &mut BTreeMap<HostId, T>, node: HostId, value: T) {
+fn raise<T: Copy + Default + Ord>(values: &mut LiteMap<HostId, T>, node: HostId, value: T) {
     let known = values.entry(node).or_default();
     *known = value.max(*known);
 }

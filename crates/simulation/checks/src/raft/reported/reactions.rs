@@ -7,6 +7,7 @@ use super::elections::STEP_DOWN;
 use super::replication::{FOLLOW_LEADER, REJECT_EARLIER_TERM};
 use super::{Observations, Rule};
 use crate::{CheckName, Finding, Seconds, Violation};
+use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId, MessageKind, Role};
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ struct RecentEvents {
 pub(super) struct Reactions {
     min_timeout: Duration,
     messages: BTreeMap<MessageId, Message>,
-    processes: BTreeMap<HostId, RecentEvents>,
+    processes: LiteMap<HostId, RecentEvents>,
 }
 
 impl Reactions {
@@ -68,7 +69,7 @@ impl Reactions {
         Reactions {
             min_timeout,
             messages: BTreeMap::new(),
-            processes: BTreeMap::new(),
+            processes: LiteMap::new(),
         }
     }
 

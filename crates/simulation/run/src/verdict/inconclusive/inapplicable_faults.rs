@@ -12,7 +12,6 @@ use schism_faults::kinds::{FaultKind, FaultKindId};
 use schism_faults::schedule::MessageChaos;
 use schism_faults::topology::TargetRole;
 use schism_trace::{EventKind, HostId, MessageKind, Role};
-use std::collections::BTreeSet;
 
 /// Help text for a fault that targets a role that no node reports.
 const ROLE_HELP: &str = "call Host::record_role(Role::Leader, KeyScope::All, term) when a node becomes leader, and \
@@ -33,7 +32,7 @@ enum LinkClass {
 /// The features that the system has used in a run, and on which faults can therefore act.
 pub(super) struct ObservedFeatures<'a> {
     evidence: &'a FaultEvidence<'a>,
-    used_links: BTreeSet<LinkClass>,
+    used_links: Vec<LinkClass>,
     has_roles: bool,
     has_leader: bool,
     has_disk: bool,
@@ -44,7 +43,7 @@ impl<'a> ObservedFeatures<'a> {
     pub(super) fn new(evidence: &'a FaultEvidence<'a>) -> ObservedFeatures<'a> {
         let mut features = ObservedFeatures {
             evidence,
-            used_links: BTreeSet::new(),
+            used_links: Vec::new(),
             has_roles: false,
             has_leader: false,
             has_disk: !evidence.output.disk_failures.is_empty(),
@@ -54,7 +53,10 @@ impl<'a> ObservedFeatures<'a> {
         for event in &evidence.output.trace.events {
             match event.kind {
                 EventKind::Send { to, class, .. } => {
-                    features.used_links.insert(features.link_class(event.host, to));
+                    let link = features.link_class(event.host, to);
+                    if !features.used_links.contains(&link) {
+                        features.used_links.push(link);
+                    }
                     features.has_streams_only &= class == MessageKind::Segment;
                 }
                 EventKind::Role { role, .. } => {
@@ -161,12 +163,12 @@ impl<'a> ObservedFeatures<'a> {
 
     fn missing_traffic(&self, fault: &FaultKind) -> Option<FaultStatus> {
         let links = affected_links(fault, &self.evidence.simulation.topology, None);
-        let affected: BTreeSet<LinkClass> = links.into_iter().map(|(from, to)| self.link_class(from, to)).collect();
-        if self.evidence.uses_node_protocol || !affected.is_disjoint(&self.used_links) {
+        let affected: Vec<LinkClass> = links.into_iter().map(|(from, to)| self.link_class(from, to)).collect();
+        if self.evidence.uses_node_protocol || self.used_links.iter().any(|class| affected.contains(class)) {
             return None;
         }
 
-        let between = match affected.first()? {
+        let between = match affected.iter().min()? {
             LinkClass::BetweenNodes => "between nodes",
             LinkClass::WithClient => "between clients and nodes",
         };

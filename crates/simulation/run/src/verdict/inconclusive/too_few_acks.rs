@@ -80,7 +80,9 @@ fn total_duration(operations: &[&Operation]) -> Duration {
 }
 
 fn describe_missing_second_leader(history: &History) -> Option<String> {
-    let leaders: BTreeSet<_> = history.operations.iter().filter_map(Operation::acknowledger).collect();
+    let mut leaders: Vec<_> = history.operations.iter().filter_map(Operation::acknowledger).collect();
+    // Only the difference between one and several matters.
+    leaders.dedup();
     if leaders.len() >= 2 {
         return None;
     }

@@ -11,6 +11,7 @@ use schism_faults::trigger::TriggerEvent;
 use schism_trace::HostId;
 use schism_trace::time::DurationExt;
 use std::time::Duration;
+use tiny_sort::stable::sort;
 
 /// The range of the number of steps.
 const STEPS: [u64; 2] = [2, 7];
@@ -173,7 +174,7 @@ impl<'a> Steps<'a, '_> {
             self.sampler.shuffle(&mut hosts);
             let count = self.sampler.uniform_between(1, hosts.len() as u64);
             hosts.truncate(count as usize);
-            hosts.sort();
+            sort(&mut hosts);
         }
 
         hosts.into_iter().map(|host| self.target(host)).collect()
