@@ -94,6 +94,7 @@ impl ActiveFaults {
     }
 
     /// Ends an open-ended fault at `now` and records its duration.
+    #[inline]
     pub fn end_at(&mut self, fault: u32, now: ScenarioTime) {
         self.set_end(fault, now);
         self.end(fault);
@@ -134,6 +135,7 @@ impl ActiveFaults {
     }
 
     /// Starts a fault. `role_holders` are the nodes that currently have the roles that the fault targets.
+    #[inline]
     pub fn start(&mut self, fault: u32, role_holders: impl Into<RoleHolders>) {
         let kind = &self.schedule.faults[fault as usize].kind;
         let effect = kind.effect(&TargetResolver {
@@ -146,12 +148,14 @@ impl ActiveFaults {
     }
 
     /// Ends a fault. Does nothing if the fault is not active.
+    #[inline]
     pub fn end(&mut self, fault: u32) {
         self.effects[fault as usize] = None;
         self.recompute();
     }
 
     /// Takes the links of an active flapping fault down or up.
+    #[inline]
     pub fn flap(&mut self, fault: u32, is_down: bool) {
         if let Some(active) = &mut self.effects[fault as usize] {
             active.dormant = !is_down;
@@ -160,6 +164,7 @@ impl ActiveFaults {
     }
 
     /// Applies a timeline transition. `role_holders` is used only when a fault starts.
+    #[inline]
     pub fn apply(&mut self, transition: &FaultTransition, role_holders: impl Into<RoleHolders>) {
         match transition.kind {
             TransitionKind::Start => self.start(transition.fault, role_holders),
@@ -244,12 +249,14 @@ impl ActiveFaults {
 
     /// Returns the requested members. The last active membership fault in the schedule wins. If there is none, all nodes
     /// vote.
+    #[inline]
     pub fn members(&self) -> Members {
         self.members
             .unwrap_or(Members::from_voters(self.topology.member_nodes()))
     }
 
     /// Applies a power loss that was waiting for its disk operation. Does nothing if the fault is not active.
+    #[inline]
     pub fn apply_deferred_power_loss(&mut self, fault: u32) {
         if let Some(ActiveEffect {
             effect: FaultEffect::PowerLoss { at_operation, .. },
@@ -267,6 +274,7 @@ impl ActiveFaults {
     }
 
     /// Recomputes the state. The order of faults matters because integer probabilities are rounded.
+    #[inline]
     fn recompute(&mut self) {
         self.links.fill(LinkState::default());
         self.processes.fill(ProcessState::Running);
@@ -290,6 +298,7 @@ impl ActiveFaults {
     }
 
     /// Combines the effect of one fault with the current state.
+    #[inline]
     fn add_effect(&mut self, fault: u32, effect: &FaultEffect) {
         let host_count = self.topology.host_count();
 
@@ -351,6 +360,7 @@ impl ActiveFaults {
         }
     }
 
+    #[inline]
     fn add_message_chaos(&mut self, links: &LinkSet, kinds: &[MessageKind], chaos: &MessageChaos) {
         self.chaos
             .resize(self.links.len() * MessageKind::ALL.len(), self.baseline);
@@ -363,6 +373,7 @@ impl ActiveFaults {
         }
     }
 
+    #[inline]
     fn add_process_state(&mut self, hosts: HostSet, state: ProcessState) {
         for host in hosts.iter() {
             self.processes[host.index()] = self.processes[host.index()].max(state);
@@ -376,6 +387,7 @@ impl ActiveFaults {
         }
     }
 
+    #[inline]
     fn add_disk_state(&mut self, hosts: HostSet, state: &DiskState) {
         for host in hosts.iter() {
             self.disks[host.index()] = self.disks[host.index()].combine(state);
@@ -412,6 +424,7 @@ impl ActiveFaults {
     /// Returns `true` if two sets of active faults are indistinguishable to the hosts.
     ///
     /// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
+    #[inline]
     fn is_equivalent(&self, other: &ActiveFaults) -> bool {
         self.members() == other.members()
             && self
@@ -423,6 +436,7 @@ impl ActiveFaults {
                 .all(|(from, to)| self.is_link_equivalent(other, from, to))
     }
 
+    #[inline]
     fn is_node_equivalent(&self, other: &ActiveFaults, node: HostId) -> bool {
         let process = self.process_state(node);
         if process != other.process_state(node) {
@@ -437,6 +451,7 @@ impl ActiveFaults {
             && self.named_processes[node.index()] == other.named_processes[node.index()]
     }
 
+    #[inline]
     fn is_link_equivalent(&self, other: &ActiveFaults, from: HostId, to: HostId) -> bool {
         self.link_state(from, to).status() == other.link_state(from, to).status()
             && MessageKind::ALL
@@ -445,6 +460,7 @@ impl ActiveFaults {
     }
 
     /// Returns the directed links between hosts that are up, except those between two client hosts.
+    #[inline]
     fn used_links(&self) -> impl Iterator<Item = (HostId, HostId)> {
         let nodes = self.topology.all_nodes();
         let hosts = self.topology.all_hosts();
@@ -459,6 +475,7 @@ impl ActiveFaults {
     }
 }
 
+#[inline]
 fn link_indices(links: &LinkSet, host_count: usize) -> impl Iterator<Item = usize> {
     links
         .iter()

@@ -146,6 +146,7 @@ impl LinkSet {
     }
 
     /// Iterates over the links in (from, to) order.
+    #[inline]
     pub(crate) fn iter(&self) -> impl Iterator<Item = (HostId, HostId)> + '_ {
         (0u16..)
             .map(HostId)

@@ -2,8 +2,8 @@
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
-//! It is built without optimization. What a simulation calls for every message or event is `#[inline]`, and so is
-//! optimized with its caller.
+//! It is built without optimization. What runs for every message, event or link is `#[inline]`, and so is optimized
+//! with its caller.
 //!
 //! * [`schedule`]: faults and schedules. A schedule is generated before the run starts.
 //! * [`kinds`]: one module per kind of fault. Each implements the trait in [`definition`].

@@ -109,6 +109,7 @@ fn sample_delay(sample: u64, up_to_ms: u64) -> Duration {
 }
 
 /// Returns the probability that at least one of two independent events occurs.
+#[inline]
 fn union_ppm(p: u32, q: u32) -> u32 {
     const CERTAIN_PPM: u64 = 1_000_000;
 
@@ -133,6 +134,7 @@ impl MessageChaos {
 impl MessageChaos {
     /// Combines two sets of rates. Probabilities are treated as independent, so p and q combine to 1 - (1 - p)(1 - q).
     /// For delays, the larger value is used.
+    #[inline]
     pub fn combine(&self, other: &MessageChaos) -> MessageChaos {
         MessageChaos {
             loss_ppm: union_ppm(self.loss_ppm, other.loss_ppm),

@@ -27,7 +27,17 @@ impl HostSet {
 
     /// Iterates over the hosts in ascending order.
     pub fn iter(self) -> impl Iterator<Item = HostId> {
-        (0..64u16).map(HostId).filter(move |host| self.contains(*host))
+        let mut remaining = self;
+        std::iter::from_fn(move || remaining.pop_first())
+    }
+
+    fn pop_first(&mut self) -> Option<HostId> {
+        if self.is_empty() {
+            return None;
+        }
+        let first = HostId(self.0.trailing_zeros() as u16);
+        self.remove(first);
+        Some(first)
     }
 }
 

@@ -73,17 +73,20 @@ impl PrefixGraph {
                 prefix_of_value.push((value, prefix));
             }
         }
-        let roots = prefix_of_value.iter().map(|(_, prefix)| *prefix).collect();
+        let mut roots = BTreeSet::new();
+        roots.extend(prefix_of_value.iter().map(|(_, prefix)| *prefix));
         let (node_of_prefix, edges) = explore(roots, &observed_texts, &piece_texts, memory_bytes / EDGE_BYTES)?;
+
+        let mut nodes = BTreeMap::new();
+        for (value, prefix) in &prefix_of_value {
+            nodes.insert(*value, node_of_prefix[prefix]);
+        }
 
         Some(PrefixGraph {
             edges,
             node_count: node_of_prefix.len(),
             piece_count: piece_texts.len(),
-            nodes: prefix_of_value
-                .iter()
-                .map(|(value, prefix)| (*value, node_of_prefix[prefix]))
-                .collect(),
+            nodes,
             pieces: piece_indices(interned, piece_values, &piece_texts),
         })
     }
@@ -100,16 +103,16 @@ impl PrefixGraph {
 }
 
 fn observed_values(operations: &[PackedOp]) -> BTreeSet<u64> {
-    operations
-        .iter()
-        .filter_map(PackedOp::observed_value)
-        .flatten()
-        .collect()
+    let mut values = BTreeSet::new();
+    values.extend(operations.iter().filter_map(PackedOp::observed_value).flatten());
+    values
 }
 
 fn appended_values(operations: &[PackedOp]) -> BTreeSet<u64> {
     let appends = operations.iter().filter(|operation| operation.is_append());
-    appends.map(|append| append.written).collect()
+    let mut values = BTreeSet::new();
+    values.extend(appends.map(|append| append.written));
+    values
 }
 
 /// Returns the values that operations other than appends write.
@@ -122,11 +125,12 @@ fn overwriting_values(operations: &[PackedOp]) -> impl Iterator<Item = u64> {
 
 /// Maps each of `values` to the index of its text in the sorted `piece_texts`.
 fn piece_indices(interned: &InternTable, values: BTreeSet<u64>, piece_texts: &[Cow<str>]) -> BTreeMap<u64, usize> {
-    let piece_of = |value: u64| {
+    let mut indices = BTreeMap::new();
+    for value in values {
         let text = interned.raw_text(value);
-        (value, piece_texts.partition_point(|piece| *piece < text))
-    };
-    values.into_iter().map(piece_of).collect()
+        indices.insert(value, piece_texts.partition_point(|piece| *piece < text));
+    }
+    indices
 }
 
 /// Finds the prefixes of `observed` values that appending `pieces` can produce from absence or from one of `roots`.

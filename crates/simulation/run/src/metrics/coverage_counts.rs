@@ -4,6 +4,7 @@
 
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
+use litemap::LiteMap;
 use schism_checks::history::History;
 use schism_faults::active_faults::ActiveFaults;
 use schism_faults::schedule::FaultKind;
@@ -83,7 +84,7 @@ struct Configuration {
 struct CoverageTracker<'a> {
     spec: &'a SimulationSpec,
     active: ActiveFaults,
-    spans: BTreeMap<usize, FaultSpan>,
+    spans: LiteMap<usize, FaultSpan>,
     nodes: Vec<NodeState>,
     candidates: BTreeMap<u64, HostSet>,
     counts: BTreeMap<CoveragePoint, u64>,

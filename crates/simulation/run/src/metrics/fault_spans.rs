@@ -1,9 +1,9 @@
 //! The start and end times of a run's faults, extracted from its trace.
 
+use litemap::LiteMap;
 use schism_faults::topology::RoleHolders;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, Trace};
-use std::collections::BTreeMap;
 
 /// The time during which a fault was active.
 #[derive(Clone, Copy)]
@@ -17,8 +17,8 @@ pub struct FaultSpan {
 }
 
 /// Returns the spans of the faults that started, keyed by schedule index.
-pub fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
-    let mut spans = BTreeMap::new();
+pub fn fault_spans(trace: &Trace) -> LiteMap<usize, FaultSpan> {
+    let mut spans = LiteMap::new_vec();
     for event in &trace.events {
         match event.kind {
             EventKind::FaultStart { fault, resolved } => {
@@ -46,6 +46,6 @@ pub fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
 }
 
 /// Returns the nodes that held the roles when `fault` started, or none if it did not start.
-pub fn role_holders(spans: &BTreeMap<usize, FaultSpan>, fault: usize) -> RoleHolders {
+pub fn role_holders(spans: &LiteMap<usize, FaultSpan>, fault: usize) -> RoleHolders {
     spans.get(&fault).map(|span| span.role_holders).unwrap_or_default()
 }

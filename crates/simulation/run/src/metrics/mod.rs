@@ -182,12 +182,14 @@ struct OperationResults {
 
 impl OperationResults {
     fn new(plan: &RunPlan, history: &History, observed_until: ScenarioTime) -> OperationResults {
-        let acked_at = history
+        let mut acked_at = BTreeMap::new();
+        for operation in history
             .operations
             .iter()
             .filter(|operation| operation.outcome().is_some())
-            .map(|operation| (operation.id, operation.end))
-            .collect();
+        {
+            acked_at.insert(operation.id, operation.end);
+        }
         OperationResults {
             acked_at,
             timeout: plan.load.operation_timeout,

@@ -471,6 +471,9 @@ impl CheckInput<'_> {
         let history = self.history;
         let violations = self.with_display_names(results.violations);
 
+        let mut fault_kinds = BTreeSet::new();
+        fault_kinds.extend(self.plan.faults().iter().map(|fault| fault.kind.id()));
+
         let counters = self.count_events(coverage[&CoveragePoint::NodeStopped]);
         let early_end = self.clients.has_ended_early.then_some(self.output.ended);
         let scripted = self.scripted_history();
@@ -518,7 +521,7 @@ impl CheckInput<'_> {
             // `HostId::WORLD` is not a real host.
             hosts: spec.topology.host_count() - 1,
             counters,
-            fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
+            fault_kinds,
             untested_faults: untested_kinds(faults),
             untested_features: self.clients.untested_features.clone(),
             coverage,

@@ -125,11 +125,11 @@ pub struct SimulatorLimits {
 impl SimulatorLimits {
     /// Returns the names of the refused calls that programs may depend on.
     pub fn refused_names(&self) -> BTreeSet<String> {
-        self.refused_calls
-            .iter()
-            .filter(|call| !call.has_fallback)
-            .map(|call| call.name.clone())
-            .collect()
+        let mut names = BTreeSet::new();
+        for call in self.refused_calls.iter().filter(|call| !call.has_fallback) {
+            names.insert(call.name.clone());
+        }
+        names
     }
 
     /// Records a refused call, unless the host has made the same call within the last second.

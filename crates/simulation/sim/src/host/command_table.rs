@@ -22,7 +22,7 @@ pub(super) struct CommandServer {
 
 /// What to report about a requested command if it never succeeds.
 struct RequestedCommand {
-    faults: BTreeSet<FaultSubject>,
+    faults: Vec<FaultSubject>,
     last_failure: String,
 }
 
@@ -60,10 +60,12 @@ impl CommandTable {
         };
 
         let command = self.requested.entry(name).or_insert(RequestedCommand {
-            faults: BTreeSet::new(),
+            faults: Vec::new(),
             last_failure: reason_if_unanswered,
         });
-        command.faults.insert(fault);
+        if !command.faults.contains(&fault) {
+            command.faults.push(fault);
+        }
     }
 
     pub(super) fn record_success(&mut self, name: &str) {

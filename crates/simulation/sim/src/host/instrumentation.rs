@@ -8,9 +8,9 @@ use super::try_current_host;
 use crate::host::SimStateAccess;
 #[doc(hidden)]
 pub use inventory;
+use litemap::LiteMap;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 /// Records whether a condition holds, to show that a test reaches the situations that matter.
 ///
@@ -100,7 +100,7 @@ inventory::collect!(Site);
 
 thread_local! {
     /// The number of times that each reached site was true. Each run of a test has its own thread.
-    static HITS: RefCell<BTreeMap<Site, u64>> = const { RefCell::new(BTreeMap::new()) };
+    static HITS: RefCell<LiteMap<Site, u64>> = const { RefCell::new(LiteMap::new()) };
 }
 
 impl Site {
@@ -110,7 +110,7 @@ impl Site {
     }
 
     /// Takes the sites that this thread has reached, each with the number of times that it was true.
-    pub fn take_hits() -> BTreeMap<Site, u64> {
+    pub fn take_hits() -> LiteMap<Site, u64> {
         HITS.take()
     }
 

@@ -14,6 +14,7 @@ use schism_faults::pattern::FaultPattern;
 use schism_faults::sampler::FaultParameterSampler;
 use schism_faults::schedule::{MessageChaos, Target};
 use schism_trace::{Event, EventKind, HostId};
+use std::pin::Pin;
 use std::time::Duration;
 
 /// The range of the downtime of a node that a supervisor restarts immediately, in milliseconds.
@@ -44,37 +45,39 @@ pub(super) async fn run(
         sampler,
     };
 
-    match pattern {
-        FaultPattern::StaleLeader => steps.stale_leader().await,
-        FaultPattern::VoterRestart => steps.voter_restart().await,
-        FaultPattern::DelayedVotes => steps.delayed_votes().await,
-        FaultPattern::LeaderChurn => steps.leader_churn().await,
-        FaultPattern::LaggingFollower => steps.lagging_follower().await,
-        FaultPattern::StalledCommit => steps.stalled_commit().await,
-        FaultPattern::LostResponses => steps.lost_responses().await,
-        FaultPattern::ReorderedMessages => steps.reordered_messages().await,
-        FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
-        FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
-        FaultPattern::PowerLossDuringWrite => steps.power_loss_during_write().await,
-        FaultPattern::PowerLossAfterDiskFault => steps.power_loss_after_disk_fault().await,
-        FaultPattern::LateMessages => steps.late_messages().await,
-        FaultPattern::LongAbsence => steps.long_absence().await,
-        FaultPattern::LostPeerResponses => steps.lost_peer_responses().await,
-        FaultPattern::RandomSequence => steps.random_sequence().await,
-        FaultPattern::RivalCandidates => steps.rival_candidates().await,
-        FaultPattern::StaleVotes => steps.stale_votes().await,
-        FaultPattern::DuplicateVotes => steps.duplicate_votes().await,
-        FaultPattern::StaleVoteRequest => steps.stale_vote_request().await,
-        FaultPattern::StaleAcks => steps.stale_acks().await,
-        FaultPattern::LaggingCandidate => steps.lagging_candidate().await,
-        FaultPattern::DivergentLogs => steps.divergent_logs().await,
-        FaultPattern::LongLogCandidate => steps.long_log_candidate().await,
-        FaultPattern::OldTermBacklog => steps.old_term_backlog().await,
-        FaultPattern::PowerLossAfterCommit => steps.power_loss_after_commit().await,
-        FaultPattern::PowerLossAfterTruncation => steps.power_loss_after_truncation().await,
-        FaultPattern::FaultDuringCommand => steps.fault_during_command().await,
-        FaultPattern::ProcessOutage => steps.process_outage().await,
+    // Without the boxes, all patterns are inlined into one function, which is slow to optimize.
+    let future: Pin<Box<dyn Future<Output = Option<()>>>> = match pattern {
+        FaultPattern::StaleLeader => Box::pin(steps.stale_leader()),
+        FaultPattern::VoterRestart => Box::pin(steps.voter_restart()),
+        FaultPattern::DelayedVotes => Box::pin(steps.delayed_votes()),
+        FaultPattern::LeaderChurn => Box::pin(steps.leader_churn()),
+        FaultPattern::LaggingFollower => Box::pin(steps.lagging_follower()),
+        FaultPattern::StalledCommit => Box::pin(steps.stalled_commit()),
+        FaultPattern::LostResponses => Box::pin(steps.lost_responses()),
+        FaultPattern::ReorderedMessages => Box::pin(steps.reordered_messages()),
+        FaultPattern::CrashDuringRequest => Box::pin(steps.crash_during_request()),
+        FaultPattern::PowerLossAfterAck => Box::pin(steps.power_loss_after_ack()),
+        FaultPattern::PowerLossDuringWrite => Box::pin(steps.power_loss_during_write()),
+        FaultPattern::PowerLossAfterDiskFault => Box::pin(steps.power_loss_after_disk_fault()),
+        FaultPattern::LateMessages => Box::pin(steps.late_messages()),
+        FaultPattern::LongAbsence => Box::pin(steps.long_absence()),
+        FaultPattern::LostPeerResponses => Box::pin(steps.lost_peer_responses()),
+        FaultPattern::RandomSequence => Box::pin(steps.random_sequence()),
+        FaultPattern::RivalCandidates => Box::pin(steps.rival_candidates()),
+        FaultPattern::StaleVotes => Box::pin(steps.stale_votes()),
+        FaultPattern::DuplicateVotes => Box::pin(steps.duplicate_votes()),
+        FaultPattern::StaleVoteRequest => Box::pin(steps.stale_vote_request()),
+        FaultPattern::StaleAcks => Box::pin(steps.stale_acks()),
+        FaultPattern::LaggingCandidate => Box::pin(steps.lagging_candidate()),
+        FaultPattern::DivergentLogs => Box::pin(steps.divergent_logs()),
+        FaultPattern::LongLogCandidate => Box::pin(steps.long_log_candidate()),
+        FaultPattern::OldTermBacklog => Box::pin(steps.old_term_backlog()),
+        FaultPattern::PowerLossAfterCommit => Box::pin(steps.power_loss_after_commit()),
+        FaultPattern::PowerLossAfterTruncation => Box::pin(steps.power_loss_after_truncation()),
+        FaultPattern::FaultDuringCommand => Box::pin(steps.fault_during_command()),
+        FaultPattern::ProcessOutage => Box::pin(steps.process_outage()),
     };
+    future.await;
 }
 
 /// How long a new leader works before it is isolated.

@@ -4,12 +4,12 @@ use super::fault_status::{Cause, FaultEvidence, FaultResult, FaultStatus};
 use super::inapplicable_faults::ObservedFeatures;
 use super::no_effect_faults;
 use super::unexercised_faults::ExerciseCheck;
+use litemap::LiteMap;
 use schism_faults::definition::FaultFamily;
 use schism_faults::kinds::FaultKindId;
 use schism_faults::schedule::{Fault, FaultSubject, Origin, TriggerEvent};
 use schism_scenario::{FaultRule, SkippedFault};
 use schism_sim::sim::SimOutput;
-use std::collections::BTreeMap;
 
 impl FaultEvidence<'_> {
     /// Returns the result of each fault in the schedule, followed by those of the faults that are missing from it.
@@ -54,7 +54,7 @@ impl FaultEvidence<'_> {
         let mut without_effect = if examines_effects {
             no_effect_faults::find(self)
         } else {
-            BTreeMap::new()
+            LiteMap::new()
         };
 
         let mut results = Vec::new();

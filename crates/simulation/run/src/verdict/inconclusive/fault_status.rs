@@ -102,17 +102,17 @@ pub(crate) struct FaultEvidence<'a> {
 
 /// Returns the kinds of which no fault was tested, each with the explanation of its first fault and a remedy.
 pub(crate) fn untested_kinds(results: &[FaultResult]) -> BTreeMap<FaultKindId, String> {
+    let is_tested = |kind| results.iter().any(|result| result.kind == kind && result.is_tested());
+
     let mut untested = BTreeMap::new();
     for result in results {
-        if let FaultStatus::Untested(cause, reason) = &result.status {
+        if let FaultStatus::Untested(cause, reason) = &result.status
+            && !is_tested(result.kind)
+        {
             untested
                 .entry(result.kind)
                 .or_insert_with(|| format!("{reason}; {}", cause.remedy()));
         }
-    }
-
-    for tested in results.iter().filter(|result| result.is_tested()) {
-        untested.remove(&tested.kind);
     }
     untested
 }

@@ -5,6 +5,7 @@
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
+use litemap::LiteMap;
 use schism_faults::definition::FaultTiming;
 use schism_faults::effect::{FaultEffect, TargetResolver};
 use schism_faults::schedule::Fault;
@@ -12,16 +13,15 @@ use schism_faults::topology::RoleHolders;
 use schism_sim::sim::{SimulationSpec, SimulatorKind};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the status of each fault that started but had no effect, by its index in the schedule.
-pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus> {
+pub(super) fn find(evidence: &FaultEvidence<'_>) -> LiteMap<usize, FaultStatus> {
     let spec = evidence.simulation;
     let output = evidence.output;
     let started = fault_spans(&output.trace);
     let redundant = redundant_faults(spec, &started);
 
-    let mut statuses = BTreeMap::new();
+    let mut statuses = LiteMap::new();
     for (index, span) in &started {
         let fault = &spec.schedule.faults[*index];
 
@@ -106,17 +106,17 @@ fn explain_redundancy(fault: &Fault, span: &FaultSpan) -> (Cause, &'static str) 
     }
 }
 
-/// Returns the faults that add nothing to the effects of faults that started earlier.
-fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>) -> BTreeSet<usize> {
+/// Returns the faults that add nothing to the effects of faults that started earlier, in ascending order.
+fn redundant_faults(spec: &SimulationSpec, started: &LiteMap<usize, FaultSpan>) -> Vec<usize> {
     let Ok(mut active) = spec.initial_fault_state() else {
-        return BTreeSet::new();
+        return Vec::new();
     };
 
     // Presume that each fault is redundant, until a replay of the schedule shows that it changes the state.
-    let mut redundant = BTreeSet::new();
+    let mut redundant = Vec::new();
     for (&index, span) in started {
         if !has_acted_once(&spec.schedule.faults[index], span) {
-            redundant.insert(index);
+            redundant.push(index);
         }
     }
 
@@ -126,10 +126,8 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
             active.apply(transition, role_holders(started, transition.fault as usize));
         }
 
-        let effective = active.effective_faults(|fault| redundant.contains(&(fault as usize)));
-        for fault in effective {
-            redundant.remove(&(fault as usize));
-        }
+        let effective = active.effective_faults(|fault| redundant.binary_search(&(fault as usize)).is_ok());
+        redundant.retain(|fault| !effective.contains(&(*fault as u32)));
     }
     redundant
 }
