@@ -1,10 +1,11 @@
 //! Tests that the predictions hold for every seed, and fail when a parameter is changed.
 
 use crate::runs::{RAFT_LESSONS, failed_claims, run_lesson, selected_lessons};
+use schism_lesson_models::model_description::LessonVariant;
+use schism_lesson_models::predictions::{DecidingClaim, check_predictions};
 use schism_lessons::lessons::lesson_registry::{BuiltinLesson, LESSONS};
 use schism_lessons::lessons::lesson_text::grade_answers;
-use schism_lessons::lessons::predictions::{DecidingClaim, check_predictions};
-use schism_lessons::lessons::{LessonFile, LessonVariant, VariantComparison, compare_variants, find_lesson};
+use schism_lessons::lessons::{LessonFile, VariantComparison, compare_variants, find_lesson};
 use schism_lessons::report::evidence_chart::EvidenceChart;
 use schism_trace::rng::seed_range::SeedRange;
 

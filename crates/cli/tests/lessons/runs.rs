@@ -2,7 +2,7 @@
 //!
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
-use schism_lessons::lessons::predictions::CheckedClaim;
+use schism_lesson_models::predictions::CheckedClaim;
 use schism_lessons::lessons::{LessonFile, VariantComparison, builtin_lessons, compare_variants, find_lesson};
 use schism_trace::rng::seed_range::SEEDS_ENV_VAR;
 

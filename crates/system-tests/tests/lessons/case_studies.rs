@@ -1,9 +1,9 @@
 //! Tests that the evidence, causes and fixes of each case study agree with its runs.
 
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::Measurement;
 use schism_lessons::lessons::case_study::{CaseRun, CaseStudy, LookalikeRun, all_cases};
 use schism_lessons::lessons::choice_simulation::{simulate_choice, validate_simulations};
-use schism_lessons::lessons::model_trait::LessonModel;
-use schism_lessons::lessons::predictions::Measurement;
 use schism_lessons::lessons::question::{ChoiceSimulation, find_choice_letter};
 use schism_lessons::lessons::{compare_variants, find_lesson};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Tests that the texts of the lessons follow their parameters and measurements.
 
+use schism_lesson_models::model_trait::{VariantResults, VariantSetup};
+use schism_lesson_models::predictions::{Measurement, Prediction, check_predictions};
+use schism_lesson_models::text_template::{UNAVAILABLE, format_number};
 use schism_lessons::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
 use schism_lessons::lessons::lesson_text::LessonText;
-use schism_lessons::lessons::model_trait::{VariantResults, VariantSetup};
-use schism_lessons::lessons::predictions::{Measurement, Prediction, check_predictions};
-use schism_lessons::lessons::text_template::{UNAVAILABLE, format_number};
 use schism_lessons::lessons::{LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
 
 /// Returns runs with the given measurement for each prediction, without simulating them.

@@ -1,10 +1,10 @@
 //! Tests of how a student's answers are parsed and graded.
 
+use schism_lesson_models::predictions::{CheckedClaim, Measurement, check_predictions};
+use schism_lesson_models::validation_error::ValidationError;
 use schism_lessons::lessons::find_lesson;
 use schism_lessons::lessons::lesson_text::{LessonText, grade_answers};
-use schism_lessons::lessons::predictions::{CheckedClaim, Measurement, check_predictions};
 use schism_lessons::lessons::question::choice_letter;
-use schism_lessons::lessons::validation_error::ValidationError;
 
 fn lesson() -> LessonText {
     find_lesson("pool-exhaustion").unwrap().lesson

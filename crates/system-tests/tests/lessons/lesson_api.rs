@@ -1,11 +1,11 @@
 //! Tests of the playground's requests about lessons.
 
 use crate::requests::{error_message, send};
+use schism_lesson_models::raft_script::classroom_systems;
 use schism_lessons::lessons::case_study::all_cases;
 use schism_lessons::lessons::lesson_registry::LESSONS;
 use schism_lessons::lessons::lesson_text::student_seed;
 use schism_lessons::lessons::question::{AnswerChoice, find_choice_letter};
-use schism_lessons::lessons::raft_script::classroom_systems;
 use schism_lessons::lessons::{builtin_lessons, find_lesson};
 use schism_lessons::report::student_submission::Submission;
 use schism_run::System;

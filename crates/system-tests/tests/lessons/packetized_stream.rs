@@ -2,8 +2,8 @@
 
 use crate::shared_value::SharedValue;
 use Step::{Flush, Write};
-use schism_lessons::lessons::page_load::packetized_stream::PacketizedStream;
-use schism_lessons::lessons::simulation_helpers::{SimulationBuilder, Timing};
+use schism_lesson_models::page_load::packetized_stream::PacketizedStream;
+use schism_lesson_models::simulation_helpers::{SimulationBuilder, Timing};
 use schism_sim::host::Host;
 use std::sync::Arc;
 use std::time::Duration;

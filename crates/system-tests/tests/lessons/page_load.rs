@@ -1,8 +1,8 @@
 //! Tests of page loads over HTTP/1.1, HTTP/2 and HTTP/3.
 
 use crate::shared_value::SharedValue;
-use schism_lessons::lessons::page_load::{Browser, HttpVersion, PageConfig, ResourceTiming, serve};
-use schism_lessons::lessons::simulation_helpers::{SimulationBuilder, Timing};
+use schism_lesson_models::page_load::{Browser, HttpVersion, PageConfig, ResourceTiming, serve};
+use schism_lesson_models::simulation_helpers::{SimulationBuilder, Timing};
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! Tests that the slides of the lessons agree with their runs.
 
+use schism_lesson_models::text_template::UNAVAILABLE;
 use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 use schism_lessons::lessons::lesson_slides::LessonPresentation;
-use schism_lessons::lessons::text_template::UNAVAILABLE;
 use schism_lessons::lessons::{LessonFile, builtin_lessons, find_lesson};
 use schism_report::slides::DeckError;
 

@@ -1,7 +1,7 @@
 //! Tests of how a lesson's claims and diagrams are printed.
 
+use schism_lesson_models::predictions::CheckedClaim;
 use schism_lessons::lessons::find_lesson;
-use schism_lessons::lessons::predictions::CheckedClaim;
 use schism_lessons::report::terminal_text::{format_claims, format_diagram};
 use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle};
 

@@ -2,8 +2,8 @@
 
 use crate::shared_value::SharedValue;
 use rustls::{HandshakeKind, ServerConfig};
-use schism_lessons::lessons::simulation_helpers::{SimulationBuilder, Timing};
-use schism_lessons::lessons::tls::{
+use schism_lesson_models::simulation_helpers::{SimulationBuilder, Timing};
+use schism_lesson_models::tls::{
     HandshakeTraffic, TappedStream, TicketKey, accept, resuming_client_config, send, server_config, server_name,
 };
 use schism_sim::host::Host;

@@ -2,11 +2,12 @@
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
+//! The simulations and predictions themselves are in `schism-lesson-models`, which is built with optimization.
+//!
 //! * `cli` (feature `cli`): the subcommands that this crate adds.
 //! * [`playground`]: adds the lessons and case studies to the playground's engine.
 //! * [`report`]: reports that compare a lesson's predictions with its measurements.
 //! * [`lessons`]: the lessons and case studies.
-//! * `tcp`: TCP, including its states and timeouts, over simulated datagrams.
 
 #![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code is used only by the CLI"))]
 
@@ -15,4 +16,3 @@ pub mod cli;
 pub mod lessons;
 pub mod playground;
 pub mod report;
-mod tcp;

@@ -3,10 +3,10 @@
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::case_study::CaseStudy;
 use crate::lessons::question::parse_choice;
-use crate::lessons::validation_error::ValidationError;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use crate::report::terminal_text::format_introduction;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_lesson_models::validation_error::ValidationError;
 use std::io::IsTerminal;
 
 /// Presents a case, shows the requested evidence, and checks the chosen cause and fix.

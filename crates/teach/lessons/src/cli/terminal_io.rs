@@ -1,8 +1,8 @@
 //! Terminal input and output shared by lessons and case studies.
 
-use crate::lessons::validation_error::ValidationError;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, Terminal};
+use schism_lesson_models::validation_error::ValidationError;
 use std::io::{IsTerminal, stderr, stdin};
 
 /// Converts an invalid argument into a usage error.

@@ -9,11 +9,11 @@
 
 use super::choice_simulation::{self, CriterionResult};
 use super::lesson_file::find_lesson;
-use super::model_trait::LessonModel;
-use super::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
-use super::validation_error::ValidationError;
 use super::variant_comparison::run_variant;
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
+use schism_lesson_models::validation_error::ValidationError;
 use schism_report::request_spans::RequestTimeline;
 use schism_run::RunError;
 use schism_scenario::name_suggestions::allowed_names_help;

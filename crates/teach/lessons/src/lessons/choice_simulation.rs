@@ -5,14 +5,14 @@
 //! every choice. The correct choice must meet all criteria, and each wrong choice must fail at least one. In a lesson
 //! with modified parameters, the runs determine which choices are correct.
 
-use super::model_description::LessonVariant;
-use super::model_trait::LessonModel;
-use super::predictions::{
+use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
+use super::variant_comparison::run_variant;
+use schism_lesson_models::model_description::LessonVariant;
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::{
     Measurement, Prediction, boolean_statement, claim_names, claim_unit, format_quantity, is_predicted, measured_value,
 };
-use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
-use super::validation_error::ValidationError;
-use super::variant_comparison::run_variant;
+use schism_lesson_models::validation_error::ValidationError;
 use schism_run::RunError;
 use schism_scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;

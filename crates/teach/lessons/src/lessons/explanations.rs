@@ -6,10 +6,10 @@
 use super::choice_simulation::capitalize;
 use super::lesson_file::LessonFile;
 use super::lesson_text::LessonText;
-use super::predictions::CheckedClaim;
 use super::question::Question;
-use super::text_template::format_rounded;
 use super::variant_comparison::VariantComparison;
+use schism_lesson_models::predictions::CheckedClaim;
+use schism_lesson_models::text_template::format_rounded;
 
 impl LessonFile {
     /// Returns the lesson's text with the explanations and the takeaway that apply to the runs of `comparison`.

@@ -4,9 +4,9 @@
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
 use super::lesson_values::{LessonValues, ValueDefinitions};
-use super::model_trait::LessonModel;
-use super::predictions::{DecidingClaim, claim_names, is_predicted};
-use super::validation_error::ValidationError;
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::{DecidingClaim, claim_names, is_predicted};
+use schism_lesson_models::validation_error::ValidationError;
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_scenario::size_limits::{MAX_TOML_VALUES, estimate_value_count};
 use schism_scenario::{ScenarioError, TomlDocument, normalize_line_endings};

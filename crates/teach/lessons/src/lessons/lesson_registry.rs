@@ -1,9 +1,8 @@
 //! The registry of built-in lessons, which maps each name to its model and its file.
 
-use super::model_description::ModelDescription;
-use super::model_trait::{HasModelDescription, LessonModel, parse_model};
-use schism_scenario::{ScenarioError, TomlDocument, normalize_line_endings};
-use std::sync::{Arc, LazyLock};
+use schism_lesson_models::model_trait::{LessonModel, parse_model};
+use schism_scenario::{ScenarioError, TomlDocument};
+use std::sync::Arc;
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -18,15 +17,6 @@ pub struct BuiltinLesson {
 
 macro_rules! lessons {
     ($($name:literal: $module:ident :: $model:ident;)*) => {
-        $(impl HasModelDescription for super::$module::$model {
-            fn description(&self) -> &'static ModelDescription {
-                const TEXT: &str = include_str!(concat!("../../lessons/models/", $name, ".toml"));
-                static PARSED: LazyLock<ModelDescription> =
-                    LazyLock::new(|| toml::from_str(normalize_line_endings(TEXT).leak()).expect($name));
-                &PARSED
-            }
-        })*
-
         /// All built-in lessons, in teaching order.
         pub static LESSONS: &[BuiltinLesson] = &[$(BuiltinLesson {
             name: $name,
@@ -43,7 +33,7 @@ macro_rules! lessons {
                 parameters: &Spanned<DeValue<'_>>,
             ) -> Result<Arc<dyn LessonModel>, ScenarioError> {
                 match self.name {
-                    $($name => parse_model::<super::$module::$model>(document, parameters),)*
+                    $($name => parse_model::<schism_lesson_models::$module::$model>(document, parameters),)*
                     name => unreachable!("`{name}` is not in `LESSONS`"),
                 }
             }

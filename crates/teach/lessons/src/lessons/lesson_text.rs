@@ -5,12 +5,12 @@
 //! [`LessonFile::explain`](super::LessonFile::explain) has the measurements.
 
 use super::choice_simulation;
-use super::model_trait::LessonModel;
-use super::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
-use super::text_template::TextValues;
-use super::validation_error::ValidationError;
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::{CheckedClaim, Prediction, unknown_claim_error};
+use schism_lesson_models::text_template::TextValues;
+use schism_lesson_models::validation_error::ValidationError;
 use schism_run::RunError;
 use schism_trace::rng;
 use serde::Deserialize;

@@ -4,10 +4,10 @@
 //! An entry `NAME` of `[claims]` defines `predicted_NAME` and `measured_NAME`. Measurements are available only to the
 //! texts that are shown after the runs.
 
-use super::model_trait::LessonModel;
-use super::predictions::{Prediction, measured_value, unknown_claim_error};
-use super::text_template::{TemplateError, TextValues};
 use super::variant_comparison::VariantRun;
+use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::predictions::{Prediction, measured_value, unknown_claim_error};
+use schism_lesson_models::text_template::{TemplateError, TextValues};
 use schism_scenario::{ScenarioError, TomlDocument};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

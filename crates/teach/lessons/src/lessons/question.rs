@@ -1,8 +1,8 @@
 //! A lesson's questions, their possible answers, and the grading of one answer.
 
-use super::predictions::{CheckedClaim, Prediction};
-use super::text_template::TextValues;
-use super::validation_error::ValidationError;
+use schism_lesson_models::predictions::{CheckedClaim, Prediction};
+use schism_lesson_models::text_template::TextValues;
+use schism_lesson_models::validation_error::ValidationError;
 use schism_trace::rng;
 use serde::{Deserialize, Serialize};
 

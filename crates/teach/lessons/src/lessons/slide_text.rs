@@ -1,6 +1,6 @@
-//! The slides of a lesson as its file has them. Their braces hold the lesson's [placeholders](super::text_template).
+//! The slides of a lesson as its file has them. Their braces hold the lesson's [placeholders](schism_lesson_models::text_template).
 
-use super::text_template::{TemplateError, TextValues};
+use schism_lesson_models::text_template::{TemplateError, TextValues};
 use schism_report::slides::{Conditions, Question, Slide};
 use serde::Deserialize;
 

@@ -1,8 +1,8 @@
 //! Runs a lesson's variants and compares the measurements with the predictions.
 
-use super::model_description::LessonVariant;
-use super::model_trait::{LessonModel, VariantResults, VariantSetup};
-use super::predictions::{CheckedClaim, check_predictions};
+use schism_lesson_models::model_description::LessonVariant;
+use schism_lesson_models::model_trait::{LessonModel, VariantResults, VariantSetup};
+use schism_lesson_models::predictions::{CheckedClaim, check_predictions};
 use schism_run::RunError;
 use schism_sim::sim::SimulationError;
 use schism_trace::digest::{Digest, DigestHasher, compute};

@@ -2,8 +2,8 @@
 
 use crate::lessons::case_study::case_names;
 use crate::lessons::lesson_registry::lesson_names;
-use crate::lessons::validation_error::ValidationError;
 use crate::report::student_submission::InvalidStudentId;
+use schism_lesson_models::validation_error::ValidationError;
 use schism_report::slides::DeckError;
 use schism_run::RunError;
 use schism_scenario::name_suggestions::allowed_names_help;

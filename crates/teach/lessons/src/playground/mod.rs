@@ -10,10 +10,10 @@ mod case_study_api;
 mod error;
 mod lesson_api;
 
-use crate::lessons::raft_script::classroom_systems;
 use crate::report::case_study_view::CaseStudySteps;
 use error::RequestError;
 use lesson_api::LessonRequest;
+use schism_lesson_models::raft_script::classroom_systems;
 use schism_playground::engine::{Engine, Extension, JsonSeed};
 use schism_run::System;
 use serde::Deserialize;

@@ -3,9 +3,9 @@
 use super::terminal_text::{Grade, format_choice, format_choices, format_grade, split_paragraphs};
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
-use crate::lessons::evidence_tables::decimal_millis;
 use crate::lessons::question::{choice_letter, parse_choice};
-use crate::lessons::validation_error::ValidationError;
+use schism_lesson_models::evidence_tables::decimal_millis;
+use schism_lesson_models::validation_error::ValidationError;
 use schism_report::json_lines::to_json_line;
 use schism_report::request_spans::{RequestSpan, RequestTimeline};
 use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_text, wrap_with_prefix};

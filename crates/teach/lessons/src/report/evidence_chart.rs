@@ -1,6 +1,6 @@
 //! Converts evidence tables to charts by detecting numeric columns and their units.
 
-use crate::lessons::evidence_tables::EvidenceTable;
+use schism_lesson_models::evidence_tables::EvidenceTable;
 use serde::Serialize;
 
 /// The placeholder for a missing value.

@@ -5,10 +5,10 @@ use super::terminal_text::{
     Grade, format_choices, format_diagram, format_grade, format_table, split_paragraphs, wrap_paragraphs,
 };
 use crate::lessons::lesson_text::{grade_answers, score};
-use crate::lessons::network_diagram::NetworkDiagram;
-use crate::lessons::predictions::CheckedClaim;
 use crate::lessons::question::{GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
+use schism_lesson_models::network_diagram::NetworkDiagram;
+use schism_lesson_models::predictions::CheckedClaim;
 use schism_report::request_span_encoding::RequestSpanTable;
 use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_trace::digest::Digest;

@@ -1,10 +1,10 @@
 //! Formats claims, tables and choices as 80-column text.
 
-use crate::lessons::evidence_tables::EvidenceTable;
-use crate::lessons::network_diagram::{DiagramSite, NetworkDiagram};
-use crate::lessons::predictions::{CheckedClaim, format_quantity};
 use crate::lessons::question::GradedAnswer;
 use crate::lessons::{LessonFile, VariantComparison};
+use schism_lesson_models::evidence_tables::EvidenceTable;
+use schism_lesson_models::network_diagram::{DiagramSite, NetworkDiagram};
+use schism_lesson_models::predictions::{CheckedClaim, format_quantity};
 use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_report::text_table::{Column, format_rows};
 
