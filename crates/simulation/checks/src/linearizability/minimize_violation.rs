@@ -17,7 +17,7 @@ use super::violation_witness::Conflict;
 use super::zone_algorithm::{self, ZoneResult};
 use crate::history::columnar::InternTable;
 use std::collections::BTreeSet;
-use tiny_sort::stable::{sort, sort_by_key};
+use tiny_sort::stable::sort_by_key;
 
 /// A value, or `None` for absence.
 type Value = Option<u64>;
@@ -135,7 +135,7 @@ struct Prefix {
 /// Returns the shortest prefix that is known to have no linearization.
 fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> Prefix {
     let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
-    sort(&mut ends);
+    ends.sort_unstable();
 
     // Binary search for the first completion time at which the prefix is a known violation.
     let mut low = 0;

@@ -1,8 +1,9 @@
 //! The cells of one field of a table, and their encoding.
 
-use super::HashInterner;
-use serde::Serialize;
-use std::collections::BTreeMap;
+use super::{HashInterner, Streamed, deltas};
+use indexmap::IndexSet;
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
 
 /// The largest integer that JavaScript represents exactly.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
@@ -14,21 +15,9 @@ const HASH_FIELDS: [&str; 3] = ["payload", "outcome", "state"];
 #[derive(Debug)]
 pub(super) struct Column {
     row_count: usize,
-    /// Empty for as long as all cells are absent.
-    cells: Vec<Cell>,
-    dictionary: Dictionary,
-    /// Whether a number is too large for JavaScript.
-    has_inexact_number: bool,
+    /// `None` for as long as all cells are absent.
+    cells: Option<Cells>,
     nested: Vec<(&'static str, Column)>,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum Cell {
-    Absent,
-    Signed(i64),
-    Unsigned(u64),
-    /// An index into the column's dictionary.
-    Text(usize),
 }
 
 impl Column {
@@ -36,9 +25,7 @@ impl Column {
     pub(super) fn new(row_count: usize) -> Column {
         Column {
             row_count,
-            cells: Vec::new(),
-            dictionary: Dictionary::default(),
-            has_inexact_number: false,
+            cells: None,
             nested: Vec::new(),
         }
     }
@@ -53,123 +40,117 @@ impl Column {
         &mut self.nested[index].1
     }
 
-    /// Removes and returns each column that is nested in this one at any depth and has a value, with its path.
-    pub(super) fn take_nested_columns(&mut self) -> Vec<(String, Column)> {
+    /// Returns the path and the cells of each column that is nested in this one at any depth, and has a value.
+    pub(super) fn into_nested_cells(self) -> Vec<(String, Cells)> {
         let mut found = Vec::new();
-        for (name, mut column) in self.nested.drain(..) {
-            for (path, descendant) in column.take_nested_columns() {
-                found.push((format!("{name}.{path}"), descendant));
+        for (name, mut column) in self.nested {
+            if let Some(cells) = column.cells.take() {
+                found.push((name.to_owned(), cells));
             }
-            if !column.cells.is_empty() {
-                found.push((name.to_owned(), column));
+            for (path, cells) in column.into_nested_cells() {
+                found.push((format!("{name}.{path}"), cells));
             }
         }
         found
     }
 
-    pub(super) fn set_signed(&mut self, row: usize, number: i64) {
-        self.has_inexact_number |= number.unsigned_abs() > MAX_EXACT_INTEGER;
-        self.set(row, Cell::Signed(number));
-    }
-
-    pub(super) fn set_unsigned(&mut self, row: usize, number: u64) {
-        self.has_inexact_number |= number > MAX_EXACT_INTEGER;
-        self.set(row, Cell::Unsigned(number));
+    pub(super) fn set_number(&mut self, row: usize, number: u64) {
+        self.cells_of(Content::Numbers).set(row, number);
     }
 
     pub(super) fn set_text(&mut self, row: usize, text: &str) {
-        let index = self.dictionary.index_of(text);
-        self.set(row, Cell::Text(index));
+        let cells = self.cells_of(Content::Texts);
+        let index = index_of(&mut cells.dictionary, text);
+        cells.set(row, index);
     }
 
-    fn set(&mut self, row: usize, cell: Cell) {
-        if self.cells.is_empty() {
-            self.cells = vec![Cell::Absent; self.row_count];
+    fn cells_of(&mut self, content: Content) -> &mut Cells {
+        let cells = self.cells.get_or_insert_with(|| Cells {
+            content,
+            values: vec![0; self.row_count],
+            is_present: vec![false; self.row_count],
+            dictionary: IndexSet::new(),
+        });
+        assert_eq!(cells.content, content, "a field should have one type in all rows");
+        cells
+    }
+}
+
+/// What the values of a column stand for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Content {
+    Numbers,
+    /// The numbers that a [`HashInterner`] has assigned.
+    Hashes,
+    /// Indices into the dictionary.
+    Texts,
+}
+
+/// The cells of a column, which are serialized in the form that the viewer decodes.
+#[derive(Debug)]
+pub(super) struct Cells {
+    content: Content,
+    // A vector of options would take twice the memory.
+    values: Vec<u64>,
+    is_present: Vec<bool>,
+    /// The distinct texts, in order of first appearance.
+    dictionary: IndexSet<String>,
+}
+
+impl Cells {
+    fn set(&mut self, row: usize, value: u64) {
+        assert!(!self.is_present[row], "two fields of a row have the same name");
+        self.is_present[row] = true;
+        self.values[row] = value;
+    }
+
+    /// Replaces numbers that JavaScript may be unable to represent: hashes with small integers, and others with texts.
+    pub(super) fn replace_large_numbers(&mut self, path: &str, hashes: &mut HashInterner) {
+        if self.content != Content::Numbers {
+            return;
         }
-        let previous = std::mem::replace(&mut self.cells[row], cell);
-        assert!(
-            matches!(previous, Cell::Absent),
-            "two fields of a row have the same name"
-        );
-    }
-
-    /// Encodes the column at `path` as strings, as numbered hashes or as plain numbers.
-    pub(super) fn encode(self, path: &str, hashes: &mut HashInterner) -> EncodedColumn {
-        // One text, or one number that is too large for JavaScript, turns the whole column into strings.
-        if !self.dictionary.texts.is_empty() {
-            self.encode_as_texts()
-        } else if HASH_FIELDS.contains(&path) {
-            let hashes = self.encode_as_deltas(|hash| hashes.intern(hash as u64));
-            EncodedColumn::Hashes { hashes }
-        } else if self.has_inexact_number {
-            self.encode_as_texts()
+        if HASH_FIELDS.contains(&path) {
+            self.content = Content::Hashes;
+        } else if self.values.iter().any(|number| *number > MAX_EXACT_INTEGER) {
+            self.content = Content::Texts;
         } else {
-            let numbers = self.encode_as_deltas(|number| number);
-            EncodedColumn::Numbers { numbers }
+            return;
         }
-    }
 
-    fn encode_as_texts(mut self) -> EncodedColumn {
-        let index_of = |cell| match cell {
-            Cell::Absent => None,
-            Cell::Signed(number) => Some(self.dictionary.index_of(&number.to_string())),
-            Cell::Unsigned(number) => Some(self.dictionary.index_of(&number.to_string())),
-            Cell::Text(index) => Some(index),
-        };
-        EncodedColumn::Texts {
-            texts: self.cells.into_iter().map(index_of).collect(),
-            dictionary: self.dictionary.texts,
-        }
-    }
-
-    /// Converts each number, and returns its difference from the previous one. An absent cell does not affect the next.
-    fn encode_as_deltas(self, mut convert: impl FnMut(i64) -> i64) -> Vec<Option<i64>> {
-        let mut previous = 0;
-        let delta_of = |cell| {
-            let number = match cell {
-                Cell::Absent => return None,
-                Cell::Signed(number) => convert(number),
-                Cell::Unsigned(number) => convert(number as i64),
-                Cell::Text(_) => unreachable!("a column with a text is encoded as texts"),
+        for (value, is_present) in self.values.iter_mut().zip(&self.is_present) {
+            if !is_present {
+                continue;
+            }
+            *value = if self.content == Content::Hashes {
+                hashes.intern(*value)
+            } else {
+                index_of(&mut self.dictionary, &value.to_string())
             };
-            Some(number - std::mem::replace(&mut previous, number))
-        };
-        self.cells.into_iter().map(delta_of).collect()
-    }
-}
-
-/// The distinct texts of a column, in order of first appearance.
-#[derive(Debug, Default)]
-struct Dictionary {
-    texts: Vec<String>,
-    indices: BTreeMap<String, usize>,
-}
-
-impl Dictionary {
-    /// Returns the index of `text`, which is added if it is new.
-    fn index_of(&mut self, text: &str) -> usize {
-        if let Some(index) = self.indices.get(text) {
-            return *index;
         }
-
-        let index = self.texts.len();
-        self.texts.push(text.to_owned());
-        self.indices.insert(text.to_owned(), index);
-        index
     }
 }
 
-/// A column in the form that the viewer decodes, with one element for each row.
-#[derive(Debug, Serialize)]
-#[serde(untagged)]
-pub(super) enum EncodedColumn {
-    /// Indices into `dictionary`.
-    Texts {
-        texts: Vec<Option<usize>>,
-        dictionary: Vec<String>,
-    },
-    /// The deltas of the numbers that a [`HashInterner`] has assigned.
-    Hashes { hashes: Vec<Option<i64>> },
-    /// Deltas.
-    Numbers { numbers: Vec<Option<i64>> },
+impl Serialize for Cells {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let cells = self.values.iter().zip(&self.is_present);
+        let values = cells.map(|(value, is_present)| is_present.then_some(*value));
+
+        let mut column = serializer.serialize_map(None)?;
+        match self.content {
+            Content::Numbers => column.serialize_entry("numbers", &Streamed(deltas(values)))?,
+            Content::Hashes => column.serialize_entry("hashes", &Streamed(deltas(values)))?,
+            Content::Texts => {
+                column.serialize_entry("texts", &Streamed(values))?;
+                column.serialize_entry("dictionary", &Streamed(self.dictionary.iter()))?;
+            }
+        }
+        column.end()
+    }
+}
+
+/// Returns the index of `text` in `dictionary`, to which it is added if it is new.
+fn index_of(dictionary: &mut IndexSet<String>, text: &str) -> u64 {
+    let known = dictionary.get_index_of(text);
+    let index = known.unwrap_or_else(|| dictionary.insert_full(text.to_owned()).0);
+    index as u64
 }

@@ -7,20 +7,40 @@
 mod column;
 mod row_serializer;
 
-use column::{Column, EncodedColumn};
+use column::{Cells, Column};
 use row_serializer::RowSerializer;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 
 /// Assigns a small integer to each hash in a run. All columns share one instance, so equal hashes get equal numbers.
 #[derive(Debug, Default)]
-pub(crate) struct HashInterner(BTreeMap<u64, i64>);
+pub(crate) struct HashInterner(BTreeMap<u64, u64>);
 
 impl HashInterner {
-    fn intern(&mut self, hash: u64) -> i64 {
-        let next = self.0.len() as i64;
+    fn intern(&mut self, hash: u64) -> u64 {
+        let next = self.0.len() as u64;
         *self.0.entry(hash).or_insert(next)
     }
+}
+
+/// Serializes the items of an iterator as an array, without collecting them.
+pub(crate) struct Streamed<I>(pub(crate) I);
+
+impl<I: Iterator<Item: Serialize> + Clone> Serialize for Streamed<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
+/// Returns the difference of each number from the previous one. An absent number does not affect the next.
+pub(crate) fn deltas(numbers: impl Iterator<Item = Option<u64>> + Clone) -> impl Iterator<Item = Option<i64>> + Clone {
+    let mut previous = 0;
+    numbers.map(move |number| {
+        let number = number? as i64;
+        let delta = number - previous;
+        previous = number;
+        Some(delta)
+    })
 }
 
 /// Rows of one kind, stored by column in the form that the viewer decodes.
@@ -28,14 +48,14 @@ impl HashInterner {
 pub(crate) struct ColumnTable {
     rows: usize,
     /// A column in which all cells are absent is omitted.
-    columns: BTreeMap<String, EncodedColumn>,
+    columns: BTreeMap<String, Cells>,
 }
 
 impl ColumnTable {
     /// Encodes `rows`. A row is a struct or a variant of an enum. A tuple of these is one row with all their fields.
     ///
     /// # Panics
-    /// Panics if a field is a sequence, a map or a floating-point number.
+    /// Panics unless each field consists of unsigned integers, booleans, strings, options, structs and enums.
     pub(crate) fn new(rows: impl ExactSizeIterator<Item = impl Serialize>, hashes: &mut HashInterner) -> ColumnTable {
         let row_count = rows.len();
         let mut root = Column::new(row_count);
@@ -45,9 +65,9 @@ impl ColumnTable {
         }
 
         let mut columns = BTreeMap::new();
-        for (path, column) in root.take_nested_columns() {
-            let encoded = column.encode(&path, hashes);
-            columns.insert(path, encoded);
+        for (path, mut cells) in root.into_nested_cells() {
+            cells.replace_large_numbers(&path, hashes);
+            columns.insert(path, cells);
         }
         ColumnTable {
             rows: row_count,
@@ -70,7 +90,7 @@ mod tests {
     fn numbers_are_delta_encoded_and_absent_cells_are_null() {
         #[derive(Serialize)]
         struct Row {
-            change: i32,
+            change: u32,
             at: Option<LogPosition>,
             flag: Option<bool>,
             unused: Option<u8>,
@@ -88,9 +108,9 @@ mod tests {
         };
 
         assert_eq!(
-            encoded(&[row(5, Some(at), None), row(7, None, None), row(-4, None, Some(true))]),
+            encoded(&[row(5, Some(at), None), row(7, None, None), row(4, None, Some(true))]),
             json!({ "rows": 3, "columns": {
-                "change": { "numbers": [5, 2, -11] },
+                "change": { "numbers": [5, 2, -3] },
                 "at.term": { "numbers": [2, null, null] },
                 "at.leader": { "numbers": [1, null, null] },
                 "at.index": { "numbers": [9, null, null] },

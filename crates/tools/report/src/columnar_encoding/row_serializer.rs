@@ -47,12 +47,7 @@ impl Serializer for RowSerializer<'_> {
     widen!(serialize_f64: serialize_f32(f32));
 
     fn serialize_u64(self, number: u64) -> Result<()> {
-        self.column.set_unsigned(self.row, number);
-        Ok(())
-    }
-
-    fn serialize_i64(self, number: i64) -> Result<()> {
-        self.column.set_signed(self.row, number);
+        self.column.set_number(self.row, number);
         Ok(())
     }
 
@@ -109,6 +104,10 @@ impl Serializer for RowSerializer<'_> {
 
     fn serialize_tuple(self, _: usize) -> Result<Self> {
         Ok(self)
+    }
+
+    fn serialize_i64(self, _: i64) -> Result<()> {
+        unsupported("a signed integer")
     }
 
     fn serialize_f64(self, _: f64) -> Result<()> {

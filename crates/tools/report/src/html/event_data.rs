@@ -1,6 +1,6 @@
 //! The encoding of a trace for the viewer. A new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::columnar_encoding::{ColumnTable, HashInterner};
+use crate::columnar_encoding::{ColumnTable, HashInterner, Streamed, deltas};
 use crate::event_templates::event_template;
 use schism_trace::{Event, EventKind, MessageId, Trace};
 use serde::ser::SerializeStruct;
@@ -15,30 +15,18 @@ impl Serialize for EventData<'_> {
         let events = &self.0.events;
         // Times are stored as multiples of their greatest common divisor, which keeps the numbers small.
         let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
+        let times = events.iter().map(|event| Some(event.time.as_nanos() / unit_ns));
         let mut kinds = Vec::new();
 
-        // Each array is freed before the next one is built.
         let mut data = serializer.serialize_struct("EventData", 6)?;
         data.serialize_field("unit_ns", &unit_ns)?;
-        data.serialize_field("t", &time_deltas(events, unit_ns))?;
-        data.serialize_field("host", &events.iter().map(|event| event.host).collect::<Vec<_>>())?;
+        data.serialize_field("t", &Streamed(deltas(times)))?;
+        data.serialize_field("host", &Streamed(events.iter().map(|event| event.host)))?;
         data.serialize_field("kind", &kind_indices(events, &mut kinds))?;
         data.serialize_field("kinds", &kinds)?;
         data.serialize_field("tables", &EventTables::new(self.0))?;
         data.end()
     }
-}
-
-/// Returns the time from the previous event to each event, in multiples of `unit_ns`.
-fn time_deltas(events: &[Event], unit_ns: u64) -> Vec<i64> {
-    let mut deltas = Vec::with_capacity(events.len());
-    let mut previous = 0;
-    for event in events {
-        let time = (event.time.as_nanos() / unit_ns) as i64;
-        deltas.push(time - previous);
-        previous = time;
-    }
-    deltas
 }
 
 /// Two events have the same kind only if they have the same name and the same template.
@@ -49,7 +37,7 @@ struct NamedTemplate {
 }
 
 /// Returns the index of each event's kind in `kinds`, to which new kinds are added.
-fn kind_indices(events: &[Event], kinds: &mut Vec<NamedTemplate>) -> Vec<usize> {
+fn kind_indices(events: &[Event], kinds: &mut Vec<NamedTemplate>) -> Vec<u16> {
     let mut indices = Vec::with_capacity(events.len());
     for event in events {
         let kind = NamedTemplate {
@@ -60,7 +48,7 @@ fn kind_indices(events: &[Event], kinds: &mut Vec<NamedTemplate>) -> Vec<usize> 
             kinds.push(kind);
             kinds.len() - 1
         });
-        indices.push(index);
+        indices.push(index as u16);
     }
     indices
 }
@@ -72,7 +60,8 @@ fn gcd(a: u64, b: u64) -> u64 {
 /// The remaining fields of the events, in one table for each name. Only the table that is being written is in memory.
 struct EventTables<'a> {
     trace: &'a Trace,
-    events_by_name: BTreeMap<&'static str, Vec<&'a Event>>,
+    /// The positions in the trace of the events with each name.
+    positions_by_name: BTreeMap<&'static str, Vec<u32>>,
     /// The label of each sent message that has one. The event that delivers or drops the message repeats it.
     message_labels: BTreeMap<MessageId, &'a str>,
 }
@@ -87,10 +76,10 @@ struct Annotations<'a> {
 
 impl<'a> EventTables<'a> {
     fn new(trace: &'a Trace) -> EventTables<'a> {
-        let mut events_by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut positions_by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut message_labels = BTreeMap::new();
-        for event in &trace.events {
-            events_by_name.entry(event.kind.name()).or_default().push(event);
+        for (position, event) in (0..).zip(&trace.events) {
+            positions_by_name.entry(event.kind.name()).or_default().push(position);
             if let EventKind::Send { message, .. } = event.kind
                 && let Some(label) = trace.labels.get(event)
             {
@@ -100,7 +89,7 @@ impl<'a> EventTables<'a> {
 
         EventTables {
             trace,
-            events_by_name,
+            positions_by_name,
             message_labels,
         }
     }
@@ -123,8 +112,9 @@ impl<'a> EventTables<'a> {
 impl Serialize for EventTables<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut hashes = HashInterner::default();
-        let tables = self.events_by_name.iter().map(|(name, events)| {
-            let rows = events.iter().map(|event| (&event.kind, self.annotations(event)));
+        let tables = self.positions_by_name.iter().map(|(name, positions)| {
+            let events = positions.iter().map(|position| &self.trace.events[*position as usize]);
+            let rows = events.map(|event| (&event.kind, self.annotations(event)));
             (name, ColumnTable::new(rows, &mut hashes))
         });
         serializer.collect_map(tables)

@@ -5,7 +5,6 @@ use schism_checks::history::ColumnarHistory;
 use schism_checks::history::columnar::{InternTable, InternedValue};
 use std::collections::BTreeMap;
 use std::fmt;
-use tiny_sort::stable::sort;
 
 /// The value that a key holds before the first operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,7 +101,7 @@ impl InitialValue {
     /// Returns an error if a key is given two values or does not occur in the history.
     pub fn apply(initial_values: &[InitialValue], columns: &mut ColumnarHistory) -> Result<(), InitialValueError> {
         let mut used_keys = columns.keys.clone();
-        sort(&mut used_keys);
+        used_keys.sort_unstable();
         used_keys.dedup();
 
         let mut by_key = values_by_key(initial_values, &used_keys, &mut columns.interned)?;

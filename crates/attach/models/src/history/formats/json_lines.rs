@@ -26,7 +26,6 @@ use serde::de::{self, Deserializer, MapAccess, Visitor};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
-use tiny_sort::stable::sort;
 
 /// The schema of a JSON history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,7 +155,7 @@ fn find_duplicate(ids: &[u32]) -> Option<u32> {
     }
 
     let mut sorted = ids.to_vec();
-    sort(&mut sorted);
+    sorted.sort_unstable();
     sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }
 

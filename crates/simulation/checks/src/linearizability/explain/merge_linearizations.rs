@@ -7,7 +7,6 @@
 use crate::history::ColumnarHistory;
 use crate::linearizability::{KeyVerdict, LinearizabilityReport};
 use schism_trace::time::ScenarioTime;
-use tiny_sort::stable::{sort, sort_by_key};
 
 /// An operation and its linearization point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +28,7 @@ pub fn merged_linearization(
     report: &LinearizabilityReport,
 ) -> Option<Vec<LinearizationPoint>> {
     let mut rows_by_id: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
-    sort(&mut rows_by_id);
+    rows_by_id.sort();
     let start_of = |id: u32| {
         let position = rows_by_id
             .binary_search_by_key(&id, |(id, _)| *id)
@@ -53,6 +52,6 @@ pub fn merged_linearization(
     }
 
     // A stable sort preserves the order within each key.
-    sort_by_key(&mut points, |point| point.at);
+    points.sort_by_key(|point| point.at);
     Some(points)
 }
