@@ -4,14 +4,13 @@
 //! before any host runs at the instant when the operation is due. Replaying the recorded script therefore reproduces an
 //! interactive run exactly.
 
-use litemap::LiteMap;
 use schism_checks::history::Operation;
 use schism_scenario::ScriptedOp;
 use schism_sim::host::sim_state::SimState;
 use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -42,7 +41,7 @@ pub(super) struct SaleDispatcher {
     /// The purchases dispatched so far.
     dispatched: RefCell<Vec<ScriptedOp>>,
     /// The channel to each client. Cleared when the workload ends.
-    senders: RefCell<LiteMap<u32, mpsc::UnboundedSender<ScriptedOp>>>,
+    senders: RefCell<BTreeMap<u32, mpsc::UnboundedSender<ScriptedOp>>>,
 }
 
 impl SaleDispatcher {

@@ -39,7 +39,7 @@ pub(crate) struct ClientCoverage {
     reports_roles: bool,
     /// Deposed leaders that have not heard from another node since.
     stale_leaders: HostSet,
-    /// The (node, client host) pairs with a pending request.
+    /// For each node, the client hosts that have a pending request to it.
     pending: LiteMap<HostId, HostSet>,
     /// The responses in flight.
     in_flight: BTreeMap<MessageId, ClientMessage>,

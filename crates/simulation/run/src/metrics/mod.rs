@@ -183,12 +183,10 @@ struct OperationResults {
 impl OperationResults {
     fn new(plan: &RunPlan, history: &History, observed_until: ScenarioTime) -> OperationResults {
         let mut acked_at = BTreeMap::new();
-        for operation in history
-            .operations
-            .iter()
-            .filter(|operation| operation.outcome().is_some())
-        {
-            acked_at.insert(operation.id, operation.end);
+        for operation in &history.operations {
+            if operation.outcome().is_some() {
+                acked_at.insert(operation.id, operation.end);
+            }
         }
         OperationResults {
             acked_at,

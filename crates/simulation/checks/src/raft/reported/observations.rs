@@ -208,9 +208,9 @@ impl Observations {
             EventKind::Truncate { from } => {
                 let deleted = before.node(host).log.range(from..);
                 process.truncated_terms.clear();
-                process
-                    .truncated_terms
-                    .extend(deleted.map(|(index, entry)| (*index, entry.leader.term)));
+                for (index, entry) in deleted {
+                    process.truncated_terms.insert(*index, entry.leader.term);
+                }
                 self.records[host.index()]
                     .counted_entry
                     .take_if(|entry| entry.index >= from);
