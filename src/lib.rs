@@ -37,6 +37,8 @@ pub mod storage;
 use dual_primary::DualPrimaryCluster;
 use raft::RaftCluster;
 use raft::client_requests::ReadMode;
+use schism_run::systems::Deployment;
+use schism_run::systems::registry::SystemInstance;
 use schism_run::{System, SystemDescriptor, SystemKind};
 
 /// The systems of this crate, in the order of the columns of a comparison.
@@ -47,7 +49,7 @@ pub const RAFT: System = System::new(&SystemDescriptor {
     name: "raft",
     title: "A key-value store replicated with openraft",
     kind: SystemKind::Store,
-    factory: &|_, deployment| RaftCluster::new(deployment, ReadMode::ReadIndex).into(),
+    factory: &|_, deployment| new_raft(deployment, ReadMode::ReadIndex),
     expectations_from: None,
     program: None,
 });
@@ -57,7 +59,7 @@ pub const DUAL_PRIMARY: System = System::new(&SystemDescriptor {
     name: "dual-primary",
     title: "Two primaries that take over from each other",
     kind: SystemKind::Store,
-    factory: &|_, deployment| DualPrimaryCluster::new(deployment).into(),
+    factory: &|_, deployment| new_dual_primary(deployment),
     expectations_from: None,
     program: None,
 });
@@ -67,7 +69,16 @@ pub const RAFT_LOCAL_READS: System = System::new(&SystemDescriptor {
     name: "raft-local-reads",
     title: "Raft with reads from any node's local state",
     kind: SystemKind::Design,
-    factory: &|_, deployment| RaftCluster::new(deployment, ReadMode::Local).into(),
+    factory: &|_, deployment| new_raft(deployment, ReadMode::Local),
     expectations_from: None,
     program: None,
 });
+
+// The closures of a constant are compiled in each crate that uses it, and these functions only once.
+fn new_raft(deployment: &Deployment, reads: ReadMode) -> SystemInstance {
+    RaftCluster::new(deployment, reads).into()
+}
+
+fn new_dual_primary(deployment: &Deployment) -> SystemInstance {
+    DualPrimaryCluster::new(deployment).into()
+}

@@ -1,6 +1,6 @@
 //! Disk faults, and the selection of the operations that they affect.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 use std::ops::Range;
 
 /// The faults that are currently active on a disk.
@@ -54,7 +54,7 @@ pub struct DiskOperationCounter {
     /// The file and end offset of the last write.
     last_write_end: Option<(u64, u64)>,
     /// The absolute numbers of the operations that fail, by fault ID.
-    fails_at: BTreeMap<u32, u64>,
+    fails_at: LiteMap<u32, u64>,
     power_loss: Option<PendingPowerLoss>,
 }
 

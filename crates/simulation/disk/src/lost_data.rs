@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use tiny_sort::stable::sort_by_key;
 
 /// The number of byte ranges that a description lists.
 const MAX_LISTED_RANGES: usize = 4;
@@ -23,7 +24,7 @@ impl LostData {
     /// Returns the non-empty ranges in order, with those that overlap or touch merged into one.
     fn merged_ranges(&self) -> Vec<Range<u64>> {
         let mut ranges: Vec<_> = self.ranges.iter().filter(|range| !range.is_empty()).collect();
-        ranges.sort_by_key(|range| range.start);
+        sort_by_key(&mut ranges, |range| range.start);
 
         let mut merged: Vec<Range<u64>> = Vec::new();
         for range in ranges {

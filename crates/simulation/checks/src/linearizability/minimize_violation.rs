@@ -17,7 +17,7 @@ use super::violation_witness::Conflict;
 use super::zone_algorithm::{self, ZoneResult};
 use crate::history::columnar::InternTable;
 use std::collections::BTreeSet;
-use tiny_sort::stable::sort_by_key;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// A value, or `None` for absence.
 type Value = Option<u64>;
@@ -36,10 +36,9 @@ fn without_indices(retained: &[(u32, PackedOp)]) -> Vec<PackedOp> {
 }
 
 fn observed_values(retained: &[(u32, PackedOp)]) -> BTreeSet<Value> {
-    retained
-        .iter()
-        .filter_map(|(_, operation)| operation.observed_value())
-        .collect()
+    let mut values = BTreeSet::new();
+    values.extend(retained.iter().filter_map(|(_, operation)| operation.observed_value()));
+    values
 }
 
 fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> bool {
@@ -304,10 +303,11 @@ fn drop_reads(retained: &mut IndexedOps, since: Option<u32>, is_violation: &mut 
 
 fn drop_each(retained: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut impl ViolationOracle) {
     in_chunks(positions, |dropped| {
-        let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
+        let mut dropped = dropped.to_vec();
+        sort(&mut dropped);
         let rest: IndexedOps = retained
             .iter()
-            .filter(|(index, _)| !dropped.contains(index))
+            .filter(|(index, _)| dropped.binary_search(index).is_err())
             .copied()
             .collect();
         let still_violates = is_known_violation(&rest, is_violation);
@@ -350,7 +350,8 @@ fn observes_any(operation: &PackedOp, values: &BTreeSet<Value>) -> bool {
 
 /// Returns `values` and every value that a sequence of cas operations derives from one of them.
 fn with_derived_values(retained: &[(u32, PackedOp)], values: &[Value]) -> BTreeSet<Value> {
-    let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
+    let mut dropped = BTreeSet::new();
+    dropped.extend(values);
     loop {
         let newly_dropped: Vec<Value> = retained
             .iter()
@@ -388,7 +389,8 @@ fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Confl
         return None;
     };
 
-    let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
+    let mut observed = BTreeSet::new();
+    observed.extend(subset.iter().filter_map(PackedOp::observed_value));
     let count_writes = |operations: &[PackedOp], value: Value| {
         operations
             .iter()

@@ -10,6 +10,7 @@ use crate::time::DiskTime;
 use nix::errno::Errno;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use tiny_sort::stable::sort;
 
 /// The number of files and directory entries that the description of a power loss names.
 const MAX_DESCRIBED_LOSSES: usize = 10;
@@ -38,7 +39,9 @@ fn describe_losses(mut files: BTreeMap<InodeId, LostData>, before: &Paths, after
         }
     }
 
-    let all_paths: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let mut all_paths: Vec<_> = before.keys().chain(after.keys()).collect();
+    sort(&mut all_paths);
+    all_paths.dedup();
     for path in all_paths {
         let change = match (before.get(path), after.get(path)) {
             (Some(_), None) => "creation",
@@ -197,7 +200,7 @@ impl SimFileSystem {
             .regular_files()
             .filter(|(path, ..)| format!("/{path}").contains(pattern));
         let mut files: Vec<_> = matching.map(|(_, id, file)| (Reverse(file.length()), id)).collect();
-        files.sort_unstable();
+        sort(&mut files);
 
         for (_, id) in files {
             let is_damaged = self.change_file(id, |file| file.damage(random, truncates));
@@ -368,7 +371,8 @@ impl SimFileSystem {
     fn rebuild_link_counts(&mut self) {
         self.linked_inode(ROOT_INODE).link_count = 1;
 
-        let mut visited = BTreeSet::from([ROOT_INODE]);
+        let mut visited = BTreeSet::new();
+        visited.insert(ROOT_INODE);
         let mut pending = vec![ROOT_INODE];
         while let Some(parent) = pending.pop() {
             let Ok(dir) = self.directory(parent) else {

@@ -6,9 +6,9 @@ use crate::files::file_system::{
 };
 use crate::sparse_content::PAGE_SIZE;
 use crate::time::DiskTime;
+use litemap::LiteMap;
 use nix::errno::Errno;
 use nix::libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, S_IFDIR, S_IFREG};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The maximum size of one write, in bytes.
@@ -39,7 +39,7 @@ const FATTR_CTIME: u32 = 1 << 10;
 #[derive(Default)]
 pub(crate) struct FuseServer {
     /// A snapshot of each directory that is being listed, by handle.
-    listings: BTreeMap<u64, Vec<DirEntry>>,
+    listings: LiteMap<u64, Vec<DirEntry>>,
     last_handle: u64,
 }
 
