@@ -98,3 +98,16 @@ impl fmt::Display for HostSet {
         f.write_str(&names.join(", "))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn iteration_yields_each_host_once_in_ascending_order() {
+        let hosts: HostSet = [63, 0, 5, 0].map(HostId).into_iter().collect();
+
+        assert_eq!(hosts.iter().collect::<Vec<_>>(), [0, 5, 63].map(HostId));
+        assert_eq!(HostSet::EMPTY.iter().next(), None);
+    }
+}
