@@ -97,15 +97,28 @@ static POLICY: LazyLock<String> = LazyLock::new(|| content_security_policy(&SCRI
 
 /// Renders the viewer. `title` is plain text, `data` holds the encoded runs, and `summary` is HTML shown above the
 /// viewer.
-pub fn render_viewer(title: &str, data: &str, summary: &str) -> String {
+///
+/// # Panics
+/// Panics if [`HTML_TEMPLATE`] has no place for the data.
+pub fn render_viewer(title: &str, data: String, summary: &str) -> String {
     // Insert scenario text last so that it is not searched for placeholders.
-    HTML_TEMPLATE
-        .replacen("{{policy}}", &POLICY, 1)
-        .replacen("{{style}}", CSS, 1)
-        .replacen("{{scripts}}", &SCRIPTS, 1)
-        .replacen("{{title}}", &escape_html(title), 1)
-        .replacen("{{data}}", data, 1)
-        .replacen("{{strip}}", summary, 1)
+    let fill = |part: &str| {
+        part.replacen("{{policy}}", &POLICY, 1)
+            .replacen("{{style}}", CSS, 1)
+            .replacen("{{scripts}}", &SCRIPTS, 1)
+            .replacen("{{title}}", &escape_html(title), 1)
+            .replacen("{{strip}}", summary, 1)
+    };
+
+    let (before, after) = HTML_TEMPLATE
+        .split_once("{{data}}")
+        .expect("the template should have a place for the data");
+
+    // The data can have many megabytes, so the page is built around it instead of from a copy.
+    let mut page = data;
+    page.insert_str(0, &fill(before));
+    page.push_str(&fill(after));
+    page
 }
 
 /// Renders the picture of all partitions. `title` is plain text, and `rows` holds the rows of an HTML table.

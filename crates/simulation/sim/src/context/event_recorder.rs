@@ -355,6 +355,12 @@ impl EventRecorder {
     /// Attaches fields to all messages that carry `payload`. `to_json` returns them as a JSON object, and is called once
     /// per distinct payload.
     pub fn describe_message(&self, payload: &[u8], to_json: impl FnOnce() -> String) {
+        // A long run keeps many of these texts, and up to half of a formatted one is spare capacity.
+        let to_json = || {
+            let mut json = to_json();
+            json.shrink_to_fit();
+            json
+        };
         lock(&self.log)
             .trace
             .message_fields

@@ -383,7 +383,7 @@ fn run_systems(
         as_expected: comparison.as_expected,
         unexpected: &comparison.unexpected,
         toml: format!("# {command}\n{}", scenario.to_toml()),
-        html: render_html_report_with_data(&comparison.runs, Some(&comparison), &command, &viewer_data),
+        html: render_html_report_with_data(&comparison.runs, Some(&comparison), &command, viewer_data.clone()),
         viewer_data,
         file,
         command,

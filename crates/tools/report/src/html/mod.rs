@@ -17,7 +17,7 @@ use schism_run::CompletedRun;
 /// Panics if `runs` is empty.
 pub fn render_html_report(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
     let data = viewer_data::encode_runs(runs, comparison);
-    render_html_report_with_data(runs, comparison, command, &data)
+    render_html_report_with_data(runs, comparison, command, data)
 }
 
 /// Like [`render_html_report`], for a caller that already has the `data` of [`viewer_data::encode_runs`].
@@ -25,7 +25,7 @@ pub fn render_html_report_with_data(
     runs: &[CompletedRun],
     comparison: Option<&SystemComparison>,
     command: &str,
-    data: &str,
+    data: String,
 ) -> String {
     let title = runs.first().map_or_else(String::new, |run| {
         let systems: Vec<&str> = runs.iter().map(|run| run.outcome.system.as_str()).collect();

@@ -30,6 +30,9 @@ use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Serialize, Serializer};
 use std::io::{self, BufWriter};
 
+/// The encoded size of a long run for each of its events, rounded up.
+const USUAL_BYTES_PER_EVENT: usize = 10;
+
 /// Returns the viewer data for `runs`, compressed and base64-encoded. That of a single run includes its log, and
 /// the explanation of its failure.
 ///
@@ -43,7 +46,10 @@ pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>)
         page.log = Some(run);
         page.explanation = Explanation::from_run(run);
     }
-    to_compressed_json(&page)
+
+    // A string that grows is copied each time, and the memory of its earlier copies stays in use.
+    let events: usize = runs.iter().map(|run| run.trace.events.len()).sum();
+    append_compressed_json(String::with_capacity(events * USUAL_BYTES_PER_EVENT), &page)
 }
 
 /// Like [`encode_runs`], but without the verdict and the metrics, which would reveal how a truncated run ends.
@@ -62,9 +68,14 @@ pub(crate) fn encode_run_for_slides(run: &CompletedRun) -> String {
 /// # Panics
 /// Panics if `value` cannot be serialized as JSON.
 pub fn to_compressed_json(value: &impl Serialize) -> String {
+    append_compressed_json(String::new(), value)
+}
+
+fn append_compressed_json(output: String, value: &impl Serialize) -> String {
     let write = || -> io::Result<String> {
+        let base64_writer = EncoderStringWriter::from_consumer(output, &STANDARD);
         // The best compression takes six times as long, and saves about a tenth.
-        let compressor = ZlibEncoder::new(EncoderStringWriter::new(&STANDARD), Compression::new(3));
+        let compressor = ZlibEncoder::new(base64_writer, Compression::new(3));
         let mut writer = BufWriter::new(compressor);
         serde_json::to_writer(&mut writer, value)?;
         Ok(writer.into_inner()?.finish()?.into_inner())
