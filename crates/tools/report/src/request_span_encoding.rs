@@ -2,11 +2,10 @@
 //! durations are stored.
 
 use crate::request_spans::{RequestTimeline, SpanKind};
+use indexmap::IndexSet;
 use schism_trace::time::ScenarioTime;
 use serde::Serialize;
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The requests of one run and their spans, encoded for the HTML viewer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -25,26 +24,27 @@ pub struct RequestSpanTable {
 impl RequestSpanTable {
     /// Encodes `requests`, which should be in chronological order.
     pub fn from_requests(requests: impl IntoIterator<Item = impl Borrow<RequestTimeline>>) -> RequestSpanTable {
-        let mut kind_indices: BTreeMap<(SpanKind, Arc<str>), i64> = BTreeMap::new();
-        let mut span_kinds = Vec::new();
+        let mut span_kinds = IndexSet::new();
         let mut rows = Vec::new();
 
         for request in requests {
             let request = request.borrow();
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
-                let kind_index = kind_indices.entry((span.kind, span.label.clone())).or_insert_with(|| {
-                    span_kinds.push((span.kind, span.label.to_string()));
-                    span_kinds.len() as i64 - 1
-                });
+                let (kind_index, _) = span_kinds.insert_full((span.kind, span.label.clone()));
 
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
                 let duration_us = to_micros(span.until) - to_micros(span.from);
-                row.extend([*kind_index, duration_us]);
+                row.extend([kind_index as i64, duration_us]);
             }
             rows.push(row);
         }
-        RequestSpanTable { span_kinds, rows }
+
+        let span_kinds = span_kinds.into_iter().map(|(kind, label)| (kind, label.to_string()));
+        RequestSpanTable {
+            span_kinds: span_kinds.collect(),
+            rows,
+        }
     }
 }
 
