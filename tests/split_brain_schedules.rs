@@ -1,11 +1,12 @@
 //! The property of `tests/split_brain.rs` under fixed fault schedules: all of those within small bounds, and a few that
 //! generated cases rarely reach.
 //!
-//! Cargo runs these tests only if the generated cases pass, so a bug that breaks all of them is explained only once.
+//! Cargo runs these tests only if the generated cases pass, so these do not explain the same bug again.
 
 use schism_checks::CheckName;
-use schism_faults::kinds::{Crash, Membership, Messages, SlowDisk};
+use schism_faults::kinds::{Crash, Membership, Messages, Partition, SlowDisk};
 use schism_faults::schedule::{MessageChaos, Target};
+use schism_faults::step::{Action, Direction, End, Links, Node, Nodes, Peers, Start, Step, Traffic};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property_tests::{
     FIRST_LEADER, Failure, ScenarioBuilder, Schedule, check_schedules, every_schedule, is_safe_and_recovers,
@@ -17,6 +18,9 @@ use std::ops::Range;
 
 /// The period for which [`remove_and_add`] removes a node. It lasts for several election timeouts.
 const REMOVAL_MS: Range<u64> = 300..2200;
+
+/// The duration of a run with one failover.
+const SHORT_RUN_MS: u64 = 1000;
 
 /// Counts the runs in which `check` had evidence, and found no violation.
 fn count_held(outcomes: &[RunOutcome], check: CheckName) -> usize {
@@ -72,16 +76,13 @@ fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
     scenario.settings.timing.duration_ms = 1300;
     scenario.settings.timing.late_refusal_ms = Some(50);
     scenario.snapshot_often();
-    scenario.stall_first_leader();
+    scenario.steps = stall_leader();
 
     let mut cases = Vec::new();
     for seed in 1..=60 {
         // With the long timeout, a client waits for the leader until the stall has ended.
         scenario.settings.timing.attempt_timeout_ms = if seed % 2 == 0 { 1000 } else { 100 };
-        cases.push(Schedule {
-            scenario: scenario.build_without_nemesis(),
-            seed,
-        });
+        cases.push(scenario.to_schedule(seed));
     }
 
     for outcome in check_schedules(&cases, &RAFT, is_safe_and_recovers)? {
@@ -94,20 +95,52 @@ fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
     Ok(())
 }
 
+/// Returns steps after which the leader reaches no follower and has a slow clock, but still receives their earlier
+/// responses. The stall is long enough for another leader to commit a write.
+fn stall_leader() -> Vec<Step> {
+    let links = |direction| Links {
+        peers: Peers::OtherNodes,
+        direction,
+    };
+    let on_leader = |start_ms, action, duration_ms| Step {
+        start: Start::AfterMs(start_ms),
+        action,
+        target: Nodes::One(Node::Leader),
+        end: End::AfterMs(duration_ms),
+    };
+
+    let late_responses = Action::Reordering {
+        traffic: Traffic {
+            links: links(Direction::Incoming),
+            kind: Some(MessageKind::AppendEntriesReply),
+            percent: 100,
+        },
+        max_delay_ms: 800,
+    };
+    vec![
+        on_leader(60, late_responses, 120),
+        on_leader(120, Action::Partition(links(Direction::Outgoing)), 620),
+        on_leader(0, Action::Clock { drift_percent: -90 }, 620),
+    ]
+}
+
 /// The other runs are too short to show that a majority which stays connected is never served.
 #[test]
 fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure> {
     let mut cases = every_schedule("nodes=3,phases=1,length=9,links=directed");
     // It takes five nodes for a leader to lose its quorum and still reach a member of the majority.
-    cases.push(Schedule {
-        scenario: schism_scenario::load("partial-partition").unwrap(),
-        seed: 0,
-    });
+    cases.push(Schedule::new(schism_scenario::load("partial-partition").unwrap(), 0));
+
+    // The same holds if the leader reaches all nodes, but its entries reach only one.
+    let mut lost_entries = ScenarioBuilder::new(4);
+    let others = vec![HostId(3).into(), HostId(4).into()];
+    lost_entries.inject(300..3000, lose_entries(others));
+    cases.push(lost_entries.to_schedule(0));
 
     let outcomes = check_schedules(&cases, &RAFT, is_safe_and_recovers)?;
 
     // Of the 64 schedules of three nodes, 27 disconnect every pair, and one has no fault.
-    assert_eq!(count_held(&outcomes, CheckName::ConnectedMajority), 36 + 1);
+    assert_eq!(count_held(&outcomes, CheckName::ConnectedMajority), 36 + 2);
     Ok(())
 }
 
@@ -131,8 +164,7 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
         interrupt_removal(&mut interrupted);
 
         for scenario in [undisturbed, interrupted] {
-            let scenario = scenario.build_without_nemesis();
-            cases.push(Schedule { scenario, seed });
+            cases.push(scenario.to_schedule(seed));
         }
     }
 
@@ -141,6 +173,62 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
     let undisturbed_count = cases.len() / 2;
     assert_eq!(count_held(&outcomes, CheckName::Reconfiguration), undisturbed_count);
     Ok(())
+}
+
+/// The leader's appends are lost from some point of the change on, and then it restarts.
+#[test]
+fn raft_recovers_wherever_a_promotion_is_interrupted() -> Result<(), Failure> {
+    const PROMOTION_MS: u64 = 300;
+    const CRASH_MS: Range<u64> = 450..500;
+
+    let mut cases = Vec::new();
+    for (node_count, voter_count) in [(2, 1), (3, 1), (3, 2), (4, 2)] {
+        for delay_ms in (0..60).step_by(5) {
+            let mut scenario = with_learners(node_count, voter_count, PROMOTION_MS);
+            scenario.inject(PROMOTION_MS + delay_ms..CRASH_MS.end, lose_entries(Vec::new()));
+            scenario.inject(
+                CRASH_MS,
+                Crash {
+                    target: FIRST_LEADER.into(),
+                },
+            );
+            cases.push(scenario.to_schedule(delay_ms));
+        }
+    }
+
+    check_schedules(&cases, &RAFT, is_safe_and_recovers)?;
+    Ok(())
+}
+
+/// A learner must not count towards the quorum of whichever side it is on.
+#[test]
+fn raft_never_split_brains_under_any_partition_with_a_learner() -> Result<(), Failure> {
+    let mut cases = Vec::new();
+    for partner in 1..4 {
+        for seed in 0..4 {
+            let mut scenario = with_learners(4, 3, SHORT_RUN_MS);
+            let mut others = scenario.nodes();
+            let pair = vec![others.remove(partner), others.remove(0)];
+
+            let groups = vec![pair, others];
+            scenario.inject(200..SHORT_RUN_MS, Partition { groups });
+            cases.push(scenario.to_schedule(seed));
+        }
+    }
+
+    check_schedules(&cases, &RAFT, is_safe_and_recovers)?;
+    Ok(())
+}
+
+/// Returns a short scenario in which only the first `voter_count` nodes vote until `promotion_ms`.
+fn with_learners(node_count: u16, voter_count: usize, promotion_ms: u64) -> ScenarioBuilder {
+    let mut scenario = ScenarioBuilder::new(node_count);
+    scenario.settings.timing.duration_ms = SHORT_RUN_MS;
+
+    let mut voters = scenario.nodes();
+    let learners = voters.split_off(voter_count);
+    scenario.inject(0..promotion_ms, Membership::from_voters(voters).with_learners(learners));
+    scenario
 }
 
 /// Returns a scenario with `voter_count` voters, one learner and a healthy network. The voter `removed` leaves, and
@@ -167,16 +255,22 @@ fn remove_and_add(voter_count: u16, removed: HostId) -> ScenarioBuilder {
 
 /// Changes a scenario of [`remove_and_add`], so that the leader restarts while only its own log has the removal.
 fn interrupt_removal(scenario: &mut ScenarioBuilder) {
-    let leader = Target::from(FIRST_LEADER);
+    let crash_ms = REMOVAL_MS.start + 100;
+    let restart_ms = crash_ms + 50;
+    scenario.inject(REMOVAL_MS.start..restart_ms, lose_entries(Vec::new()));
+    scenario.inject(
+        crash_ms..restart_ms,
+        Crash {
+            target: FIRST_LEADER.into(),
+        },
+    );
+}
+
+/// Returns the loss of all appends from the first leader to `receivers`, or to all nodes if there are none.
+fn lose_entries(receivers: Vec<Target>) -> Messages {
     let total_loss = MessageChaos {
         loss_ppm: 1_000_000,
         ..MessageChaos::NONE
     };
-    let lost_entries =
-        Messages::between(vec![leader.clone()], Vec::new(), total_loss).with_kinds(vec![MessageKind::AppendEntries]);
-
-    let crash_ms = REMOVAL_MS.start + 100;
-    let restart_ms = crash_ms + 50;
-    scenario.inject(REMOVAL_MS.start..restart_ms, lost_entries);
-    scenario.inject(crash_ms..restart_ms, Crash { target: leader });
+    Messages::between(vec![FIRST_LEADER.into()], receivers, total_loss).with_kinds(vec![MessageKind::AppendEntries])
 }

@@ -61,7 +61,7 @@ function chartMutants(page) {
     );
     return total - missed.length;
   });
-  const note = `all ${total} mutants; together with the fixed schedules, the seeds detect ${formatList(detectedByAnyTest.map(String))}`;
+  const note = `all ${total} mutants; together with the fixed schedules, the properties detect ${formatList(detectedByAnyTest.map(String))}`;
 
   return {
     heading: "Mutants that the generated cases alone detect, one line per seed",

@@ -5,6 +5,7 @@
 //! * [`node`]: node startup and request dispatch.
 //! * [`node_id`]: the ID of a member, which changes with its disk.
 //! * [`client_requests`]: the client protocol.
+//! * `quorum_probe`: silences a leader that has lost its quorum.
 //! * `witness`: a voter that serves no clients.
 //! * [`messages`]: the encoding of the messages between nodes.
 //! * [`state_types`]: openraft's types for the persistent state.
@@ -20,6 +21,7 @@ pub mod log_store;
 pub mod messages;
 pub mod node;
 pub mod node_id;
+mod quorum_probe;
 pub mod runtime;
 pub mod state_machine;
 pub mod state_types;
@@ -131,11 +133,12 @@ impl Cluster for RaftCluster {
 }
 
 impl SystemUnderTest for RaftCluster {
-    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), so generated faults may change the rate
-    /// of a clock by as much as 60 %.
+    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6), but its progress does. Without pre-vote, a
+    /// node with a much faster clock starts a new term before the others can elect a leader.
     fn assumptions(&self) -> schism_scenario::FaultAssumptions {
         let mut assumptions = schism_scenario::FaultAssumptions::default();
-        assumptions.max_drift_ppm = 600_000;
+        let has_pre_vote = self.config.config.enable_pre_vote == Some(true);
+        assumptions.max_drift_ppm = if has_pre_vote { 600_000 } else { 200_000 };
         assumptions
     }
 

@@ -6,7 +6,7 @@ use super::messages::PostcardAdapter;
 use super::state_machine::{KvStateMachine, StateMachineOptions};
 use super::state_types::RaftAppliedState;
 use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command};
-use super::witness;
+use super::{quorum_probe, witness};
 use crate::storage::bootstrap::BootstrapFlag;
 use crate::storage::durability_probe::durability_probe;
 use crate::storage::state_types::{EngineTypes, Incarnation};
@@ -18,6 +18,7 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::RaftLogStorage;
 use openraft::{Config, EmptyNode};
 use schism_faults::effect::ElectionFault;
+use schism_openraft_node::founding;
 use schism_openraft_node::leadership::transfer_leadership;
 use schism_openraft_node::membership_changes::handle_reconfigure_request;
 use schism_openraft_node::network::HostNetwork;
@@ -104,13 +105,15 @@ pub(crate) async fn start_node(
     *lock(&shared.applied_state) = Some(store.clone());
 
     let network = HostNetwork::new(host.clone(), PostcardAdapter);
-    let raft = start_raft(config, host, incarnation, network, log, machine).await?;
+    let raft = start_raft(config, host, incarnation, network.clone(), log, machine).await?;
+    host.spawn(quorum_probe::run(host.clone(), network, raft.clone()));
+
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
     Ok(Rc::new(RaftNode::new(config, host.clone(), raft, service)))
 }
 
-/// Starts Raft on the given network and storage, and records the storage calls. The first founding member also
-/// initializes the cluster.
+/// Starts Raft on the given network and storage, and records the storage calls. A founding member of a new
+/// cluster first writes its configuration.
 ///
 /// # Errors
 /// Returns an error if Raft fails to start or the cluster cannot be initialized.
@@ -128,16 +131,15 @@ pub async fn start_raft<M: StateMachine>(
     };
 
     let observer = observer(host).with_storage_delay(config.storage_delay);
-    let log = observer.wrap_log(log).without_disk_faults();
+    let mut log = observer.wrap_log(log).without_disk_faults();
     let machine = observer
         .wrap_state_machine(machine)
         .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
-    let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
 
-    // The other nodes wait for a leader to send them the log. That includes a node with a new disk on the same host.
-    let is_first_founder = config.members.keys().next() == Some(&id);
-    if is_first_founder && !raft.is_initialized().await? {
-        raft.initialize(config.members.clone()).await?;
+    let campaigns = founding::write_first_entry(&mut log, &id, config.members.clone()).await?;
+    let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
+    if campaigns {
+        raft.trigger().elect(false).await?;
     }
     Ok(raft)
 }

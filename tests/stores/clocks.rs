@@ -4,6 +4,7 @@ use crate::disk_storage::simulate_single_node;
 use crate::{run_expecting, scenario_with};
 use schism_checks::Verdict;
 use schism_kv::RAFT;
+use schism_run::LivenessResult;
 use schism_sim::host::Host;
 use schism_trace::time::{ScenarioTime, TrueTime};
 use schism_trace::{EventKind, HostId, MessageKind, Role};
@@ -81,4 +82,21 @@ fn failover_is_not_delayed_by_a_drift_that_has_ended() {
         .unwrap();
     let failover = ScenarioTime::from_millis(2500)..ScenarioTime::from_secs(4);
     assert!(failover.contains(&elected.time), "{elected:?}");
+}
+
+/// n1 reaches only n2, without whose vote the other nodes cannot elect a leader.
+#[test]
+fn leader_without_a_quorum_releases_its_follower_at_any_tolerated_clock_rates() {
+    for (leader_ppm, follower_ppm) in [(600_000, 0), (0, -600_000), (600_000, -600_000)] {
+        let mut faults = r#"{ fault = "partition", groups = [["n1"], ["n3", "n4"]], at_ms = 3000 },"#.to_owned();
+        for (node, drift_ppm) in [("n1", leader_ppm), ("n2", follower_ppm)] {
+            if drift_ppm != 0 {
+                faults +=
+                    &format!(r#"{{ fault = "clock", target = "{node}", drift_ppm = {drift_ppm}, at_ms = 500 }},"#);
+            }
+        }
+
+        let run = run_expecting(Verdict::Pass, &scenario_with(4, &faults), RAFT);
+        assert_eq!(run.outcome.liveness, LivenessResult::Ok, "{faults}");
+    }
 }

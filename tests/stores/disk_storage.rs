@@ -1,5 +1,5 @@
-//! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
-//! rejected instead of overwritten.
+//! Tests of on-disk storage: synced data survives a power loss, damage is reported, and foreign data is rejected
+//! instead of overwritten.
 
 use schism_checks::Verdict;
 use schism_faults::kinds::{FaultKind, FullDisk, PowerLoss};
@@ -131,17 +131,9 @@ fn damage_at_any_byte_is_reported_or_harmless() {
         }
     }
 
-    // The data ends with a commit record. Damage before that record is corruption.
-    let before_commit_record = last_used_byte - 100;
-    let error = load_vote(with_flipped_bit(before_commit_record))
-        .unwrap_err()
-        .to_string();
+    let error = load_vote(with_flipped_bit(last_used_byte)).unwrap_err().to_string();
     assert!(error.contains("is corrupt"), "{error}");
     assert!(error.contains("restore the node from a peer"), "{error}");
-    assert!(
-        load_vote(with_flipped_bit(last_used_byte)).is_ok(),
-        "a commit record may be torn"
-    );
 }
 
 /// A cluster that notes whether any node starts from a journal that ends in a torn record.
@@ -165,19 +157,22 @@ impl Cluster for TornRecordDetector {
 
 impl SystemUnderTest for TornRecordDetector {}
 
-/// Recovers `disk`, and returns whether that erased a torn record.
+/// Returns whether the data on `disk` ends with the remains of an interrupted write.
 fn has_torn_record(disk: &MemoryDevice) -> bool {
-    let before = disk.to_bytes();
-    if before.is_empty() {
+    let mut bytes = disk.to_bytes();
+    let Some(last_used_byte) = bytes.iter().rposition(|byte| *byte != 0) else {
+        return false;
+    };
+
+    // The second compaction may move the journal to the front, and so leave an obsolete one behind it.
+    let database = disk_layout::open_database::<TypeConfig>(disk.clone()).unwrap();
+    if database.generation() > 2 {
         return false;
     }
 
-    disk_layout::open_database::<TypeConfig>(disk.clone()).unwrap();
-    let after = disk.to_bytes();
-
-    // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
-    let erased = before.iter().zip(&after).filter(|(old, new)| old != new).count();
-    (1..8000).contains(&erased)
+    // Recovery notices damage to any synced record.
+    bytes[last_used_byte] ^= 1;
+    disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes)).is_ok()
 }
 
 /// Runs `seed`, asserts that it has no violation, and returns whether a node started from a torn record.

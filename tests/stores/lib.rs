@@ -9,6 +9,7 @@ mod disk_storage;
 mod dual_primary;
 mod membership;
 mod raft_store;
+mod recordings;
 mod witness;
 
 use schism_checks::Verdict;

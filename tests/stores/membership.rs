@@ -4,10 +4,10 @@ use crate::{run_expecting, scenario_with};
 use schism_checks::Verdict;
 use schism_checks::leader_tenures::tenures;
 use schism_kv::RAFT;
-use schism_run::{CompletedRun, LivenessResult};
+use schism_run::{CompletedRun, LivenessResult, RunOptions, run};
 use schism_sim::executor::process_table::StorageFailure;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{Event, EventKind, HostId};
+use schism_trace::{Event, EventKind, HostId, MessageKind};
 
 #[track_caller]
 fn passing_run(nodes: u16, faults: &str) -> CompletedRun {
@@ -147,12 +147,92 @@ fn node_with_a_damaged_journal_is_not_part_of_a_connected_majority() {
     assert_eq!(passing_run(3, faults).outcome.liveness, LivenessResult::NotRequired);
 }
 
-#[test]
-fn cluster_need_not_recover_if_its_founder_loses_the_only_log() {
-    let faults = r#"
-        { fault = "isolate", target = "n1", at_ms = 0, for_ms = 5000 },
-        { fault = "wipe", target = "n1", at_ms = 100, for_ms = 100 },"#;
-    let run = run_expecting(Verdict::Inconclusive, &scenario_with(3, faults), RAFT);
+/// Asserts that the cluster serves again after `faults`, which may start before it has a leader.
+#[track_caller]
+fn assert_recovers(nodes: u16, faults: &str) -> CompletedRun {
+    let mut scenario = scenario_with(nodes, faults);
+    scenario.required_leader = None;
 
-    assert_eq!(run.outcome.liveness, LivenessResult::NotRequired);
+    let run = run_expecting(Verdict::Pass, &scenario, RAFT);
+    assert_eq!(run.outcome.liveness, LivenessResult::Ok);
+    run
+}
+
+#[test]
+fn cluster_forms_without_any_one_founder() {
+    for node in 1..=3 {
+        let run = assert_recovers(3, &format!(r#"{{ fault = "crash", target = "n{node}", at_ms = 0 }}"#));
+
+        let is_led_by_n1 = tenures(&run.trace)[0].node == HostId(1);
+        assert_eq!(is_led_by_n1, node != 1, "a healthy n1 leads first");
+    }
+}
+
+#[test]
+fn cluster_forms_if_its_first_leader_is_lost_before_it_has_sent_an_entry() {
+    assert_recovers(
+        3,
+        r#"{ fault = "messages", from = ["n1"], to = [], kinds = ["append_entries"], loss_ppm = 1000000, at_ms = 0, for_ms = 400 },
+           { fault = "wipe", target = "n1", at_ms = 100, for_ms = 100 }"#,
+    );
+}
+
+#[test]
+fn late_copies_of_a_request_do_not_undo_a_later_change() {
+    let faults = r#"{ fault = "messages", from = [], to = [], kinds = ["members"], duplicate_ppm = 1000000, reorder_ms = 3400, at_ms = 900, for_ms = 400 },
+           { fault = "membership", voters = ["n1"], at_ms = 1000, for_ms = 400 },
+           { fault = "crash", target = "n1", at_ms = 4500 }"#;
+
+    let is_late_request = |event: &Event| {
+        let is_request = matches!(
+            event.kind,
+            EventKind::Deliver {
+                class: MessageKind::Members,
+                ..
+            }
+        );
+        is_request && event.time > ScenarioTime::from_millis(1500)
+    };
+
+    let mut late_requests = 0;
+    for seed in 0..4 {
+        let run = run(&scenario_with(3, faults), RAFT, seed, &RunOptions::default()).unwrap();
+        assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
+        late_requests += run.trace.events.iter().filter(|event| is_late_request(event)).count();
+    }
+    assert!(late_requests > 0);
+}
+
+/// Without the vote of n3's new disk, the cluster would not survive the crash of n2.
+#[test]
+fn silent_member_does_not_block_the_replacement_of_another() {
+    let learner_is_down = r#"
+        { fault = "membership", voters = ["n1", "n2", "n3"], learners = ["n4"], at_ms = 300 },
+        { fault = "crash", target = "n4", at_ms = 800 },"#;
+    let new_voter_never_starts = r#"
+        { fault = "membership", voters = ["n1", "n2", "n3"], at_ms = 300, for_ms = 600 },
+        { fault = "wipe", target = "n4", at_ms = 800 },"#;
+
+    let replacement = r#"{ fault = "wipe", target = "n3", at_ms = 1000, for_ms = 200 },"#;
+    let crash = r#"{ fault = "crash", target = "n2", at_ms = 3500 },"#;
+    assert_recovers(4, &[learner_is_down, replacement, crash].concat());
+    assert_recovers(4, &[new_voter_never_starts, replacement].concat());
+}
+
+/// The part of the change that is possible would leave n2 and n3 as the voters, and so stop the cluster.
+#[test]
+fn voters_stay_the_same_while_most_of_the_requested_ones_are_silent() {
+    let run = assert_recovers(
+        5,
+        r#"{ fault = "membership", voters = ["n1", "n2", "n3"], at_ms = 300, for_ms = 1200 },
+           { fault = "crash", target = "n4", at_ms = 1000 },
+           { fault = "crash", target = "n2", at_ms = 600 },
+           { fault = "membership", voters = ["n2", "n3", "n4"], at_ms = 1500 }"#,
+    );
+
+    let voters = events_of(&run, 1).filter_map(|event| match event.kind {
+        EventKind::EffectiveMembers { voters, .. } => Some(voters.to_string()),
+        _ => None,
+    });
+    assert_eq!(voters.last().unwrap(), "n1, n2, n3");
 }

@@ -7,6 +7,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError, StorageHelper};
 use schism_checks::Verdict;
+use schism_checks::leader_tenures::tenures;
 use schism_kv::RAFT;
 use schism_kv::kv::ApplyResult;
 use schism_kv::raft::log_store::LogStore;
@@ -16,8 +17,8 @@ use schism_kv::raft::type_config::{Entry, NodeId, TypeConfig, Vote};
 use schism_kv::storage::disk_layout;
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_openraft_node::observer::Observer;
-use schism_run::CompletedRun;
 use schism_run::systems::client_protocol::ClientReply;
+use schism_run::{CompletedRun, RunOptions};
 use schism_sim::disk::block_device::MemoryDevice;
 use schism_sim::host::{current_host, lock};
 use schism_trace::kv::{Command, Key, Op, RequestId, Response, Value};
@@ -320,4 +321,18 @@ fn client_opens_a_new_session_when_its_session_has_expired() {
     let mut replies = run.attempts.iter().filter_map(|attempt| attempt.reply);
     assert!(replies.any(|(reply, _)| matches!(reply, ClientReply::SessionExpired { .. })));
     assert_eq!(run.outcome.unknown, 0, "the refusal of a first attempt is definite");
+}
+
+/// The votes for n1 wait until another node leads a later term. The third reaches n1, but not that leader.
+#[test]
+fn node_that_is_cut_off_from_the_leader_for_good_need_not_converge() {
+    let faults = r#"{ fault = "pause", target = "n1", at_ms = 15, for_ms = 1400 },
+               { fault = "partition", groups = [["n2"], ["n3"]], at_ms = 1300 }"#;
+    let mut scenario = scenario_with(3, faults);
+    scenario.required_leader = None;
+    let run = schism_run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
+
+    assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
+    let last = tenures(&run.trace).into_iter().max_by_key(|tenure| tenure.from);
+    assert_eq!(last.unwrap().term, 1);
 }

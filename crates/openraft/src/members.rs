@@ -32,7 +32,7 @@ impl<C: RaftTypeConfig> Members<C> {
         self.0.iter().step_by(IDS_PER_HOST).cloned().collect()
     }
 
-    /// Returns the member that initializes the cluster.
+    /// Returns the member with the lowest ID.
     pub(crate) fn first(&self) -> &(C::NodeId, C::Node) {
         &self.0[0]
     }

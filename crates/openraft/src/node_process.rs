@@ -13,6 +13,7 @@ use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::vote::RaftTerm;
 use schism_faults::effect::ElectionFault;
+use schism_openraft_node::founding;
 use schism_openraft_node::leadership::{responsive_leader, transfer_leadership};
 use schism_openraft_node::membership_changes::handle_reconfigure_request;
 use schism_openraft_node::network::{HostNetwork, NetworkAdapter};
@@ -110,12 +111,10 @@ impl<A: Application> NodeProcess<A> {
         }
 
         let network = HostNetwork::new(host.clone(), messages.clone());
+        let campaigns = founding::write_first_entry(&mut log, &id, run.members.founders()).await?;
         let raft = Raft::new(id, run.config.clone(), network.clone(), log, machine).await?;
-
-        // The other nodes wait for a leader to send them the log. That includes a node with a new disk on the same host.
-        let (first_founder, _) = run.members.first();
-        if raft.node_id() == first_founder && !raft.is_initialized().await? {
-            raft.initialize(run.members.founders()).await?;
+        if campaigns {
+            raft.trigger().elect(false).await?;
         }
 
         Ok(NodeProcess {

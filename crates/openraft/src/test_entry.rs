@@ -2,7 +2,6 @@
 
 use crate::application::Application;
 use crate::{cluster, commands};
-use proptest::test_runner::Config;
 use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
 use schism_property_tests::{
@@ -68,18 +67,9 @@ pub fn run_test<A: Application>(location: TestLocation, cases: u32, factory: fn(
 }
 
 fn search(location: &TestLocation, cases: u32, system: &dyn TestedSystem) -> Result<(), Failure> {
-    let defaults = schism_property_tests::config(cases);
-    let config = Config {
-        source_file: Some(location.file),
-        // The faults at a certain disk operation miss a store that makes few or none.
-        max_global_rejects: 2 * defaults.max_global_rejects,
-        ..defaults
-    };
-    let coverage = check_property(config, schism_property_tests::cases(), system, is_safe_and_recovers)?
-        .without(&STORE_SITUATIONS);
-    println!("{coverage}");
+    let coverage = check_property(location.file, system, cases)?.without(&STORE_SITUATIONS);
 
-    let excluded = system.declaration().assumptions.excluded_faults;
+    let excluded = system.excluded_faults();
     let mut schedules = every_schedule(SMALL_SCHEDULES);
     schedules.retain(|schedule| !needs_any(schedule, &excluded));
     if !excluded.contains(&FaultKindId::PowerLoss) {
@@ -139,7 +129,7 @@ impl<A: Application> TestedSystem for TestedApplication<'_, A> {
         self.runner.name()
     }
 
-    fn declaration(&self) -> DeclaredSystem {
+    fn declaration(&self, _settings: &RunSettings) -> DeclaredSystem {
         self.declaration.clone()
     }
 

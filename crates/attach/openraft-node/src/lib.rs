@@ -4,12 +4,14 @@
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
 //! * [`network`]: Raft's RPCs over the host's transport.
+//! * [`founding`]: the first configuration of a cluster.
 //! * [`membership_changes`] and [`leadership`]: the requests of an administrator.
 //! * [`settings`]: openraft's configuration for a scenario.
 //! * [`observer`]: wrappers that record the storage calls for the checks.
 //! * [`debug_hash`]: compares values that implement only `Debug`.
 
 pub mod debug_hash;
+pub mod founding;
 pub mod leadership;
 pub mod membership_changes;
 pub mod network;

@@ -15,6 +15,7 @@ use schism_scenario::{
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::{SimWorkload, simulate};
 use schism_trace::time::ScenarioTime;
@@ -175,7 +176,7 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
         process
     }
 
-    fn is_done(&self, now: ScenarioTime) -> bool {
+    fn is_done(&self, now: ScenarioTime, _sim_state: &SimState) -> bool {
         let adapter = &*self.state.adapter;
         let has_ended = self.state.has_ended(now);
         systems::Cluster::check_invariants(adapter, now);

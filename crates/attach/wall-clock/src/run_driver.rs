@@ -186,7 +186,7 @@ impl RunDriver<'_> {
                 return Ok(());
             }
             // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
-            if now >= quiet_start && self.restarting_nodes().is_empty() && clients.is_done(now) {
+            if now >= quiet_start && self.restarting_nodes().is_empty() && clients.is_done(now, &self.sim_state) {
                 return Ok(());
             }
 

@@ -154,6 +154,7 @@ fn thread_leaves_no_verdict() {
 fn failure_shrinks_to_the_simplest_command_and_replays_until_it_is_fixed() {
     let mut command = test_command(TEST_WITH_BUG, Bug::InvariantForbidsLargeValue);
     command.env_remove("SCHISM_SHRINK");
+    command.env_remove("PROPTEST_MAX_SHRINK_ITERS");
     let phrases = ["the invariant does not hold", &format!("state: {{0: {LARGE_VALUE}}}")];
     let report = assert_reports(&mut command, &phrases);
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Who must recover, which depends on whether a fault never ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoveryScope {
-    /// All faults have ended. Every client must be served, and the replicas must converge.
+    /// All faults have ended. Every client must be served.
     Cluster,
     /// A fault never ends, and the history has only the clients that can reach a connected majority.
     MajorityClients,
@@ -39,8 +39,8 @@ pub struct LivenessParams {
     pub required: bool,
     /// Who must recover.
     pub scope: RecoveryScope,
-    /// The nodes that rightly refuse to run. Their states are not compared.
-    pub excused: HostSet,
+    /// The nodes whose states must converge.
+    pub replicas: HostSet,
 }
 
 /// The result of the liveness check.
@@ -98,9 +98,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
                 ..Certificate::default()
             },
         }),
-        // While a fault lasts, the replicas may differ.
-        None if params.scope != RecoveryScope::Cluster => None,
-        None => replica_convergence::check(trace, params.excused),
+        None => replica_convergence::check(trace, params.replicas),
     };
 
     let mut report = LivenessReport {
@@ -247,8 +245,8 @@ fn describe_circumstances(params: &LivenessParams) -> &'static str {
 mod tests {
     use super::*;
     use crate::history::OperationStatus;
-    use schism_trace::EventKind;
     use schism_trace::kv::{Key, Response};
+    use schism_trace::{EventKind, HostId};
     use std::ops::Range;
 
     const PARAMS: LivenessParams = LivenessParams {
@@ -257,7 +255,7 @@ mod tests {
         clients: 2,
         required: true,
         scope: RecoveryScope::Cluster,
-        excused: HostSet::EMPTY,
+        replicas: HostSet::singleton(HostId(1)).union(HostSet::singleton(HostId(2))),
     };
 
     const KEY: Key = Key(1);

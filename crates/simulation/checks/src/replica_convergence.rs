@@ -2,19 +2,14 @@
 //!
 //! Compares the `Final` events, one per node. A node without one did not respond and so has not converged. If no node
 //! has one, the system does not expose its state and there is nothing to compare.
-//!
-//! A delayed or duplicated membership request may remove a node after a newer request added it back. Such a node is not
-//! required to converge.
 
 use super::finding::format_detail;
-use super::{Certificate, CheckName, Finding, Violation, members_at};
+use super::{Certificate, CheckName, Finding, Violation};
 use litemap::LiteMap;
-use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, FieldDifference, HostId, HostSet, MessageKind, Trace};
+use schism_trace::{EventKind, FieldDifference, HostId, HostSet, Trace};
 
-/// Returns a violation if a node's final state is missing or differs from that of another node. The `excused` nodes
-/// are not compared.
-pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
+/// Returns a violation if the final state of one of the `replicas` is missing, or differs from that of another.
+pub fn check(trace: &Trace, replicas: HostSet) -> Option<Violation> {
     let mut states: LiteMap<HostId, u64> = LiteMap::new();
     for event in &trace.events {
         if let EventKind::Final { state } = event.kind {
@@ -25,31 +20,18 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
         return None;
     }
 
-    let required = required_nodes(trace, excused);
-    if let Some(&node) = required.iter().find(|node| !states.contains_key(*node)) {
+    if let Some(node) = replicas.iter().find(|node| !states.contains_key(node)) {
         return Some(violation_at_end(trace, Divergence::Unreadable { node }, vec![node]));
     }
 
-    let first = *required.first()?;
-    let diverged = required.into_iter().find(|node| states[node] != states[&first])?;
+    let first = replicas.iter().next()?;
+    let diverged = replicas.iter().find(|node| states[node] != states[&first])?;
     let finding = Divergence::DifferentStates {
         first,
         diverged,
         field: trace.states.find_difference(states[&first], states[&diverged]),
     };
     Some(violation_at_end(trace, finding, vec![first, diverged]))
-}
-
-/// Returns the nodes that must converge.
-fn required_nodes(trace: &Trace, excused: HostSet) -> Vec<HostId> {
-    // A stale request may have removed a node for good, so only the final members must then converge.
-    let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
-        members_at(trace, ScenarioTime::NEVER).collect()
-    } else {
-        trace.node_ids().collect()
-    };
-    required.retain(|node| !excused.contains(*node));
-    required
 }
 
 fn violation_at_end(trace: &Trace, finding: Divergence, nodes: Vec<HostId>) -> Violation {
@@ -63,19 +45,6 @@ fn violation_at_end(trace: &Trace, finding: Divergence, nodes: Vec<HostId>) -> V
             ..Default::default()
         },
     }
-}
-
-/// Returns `true` if a membership request was delivered twice or after a newer one.
-fn has_stale_membership_request(trace: &Trace) -> bool {
-    let requests = trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::Deliver {
-            message,
-            class: MessageKind::Members,
-            ..
-        } => Some(message),
-        _ => None,
-    });
-    !requests.is_sorted_by(|previous, next| previous < next)
 }
 
 /// A replica that has not converged.
@@ -96,7 +65,7 @@ impl Finding for Divergence {}
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::{LogPosition, MessageId};
+    use schism_trace::time::ScenarioTime;
 
     const N1: u16 = 1;
     const N2: u16 = 2;
@@ -112,48 +81,7 @@ mod tests {
             .iter()
             .map(|&(host, state)| (TIME_NS, host, EventKind::Final { state }));
         let trace = crate::test_trace(NODE_COUNT, steps);
-        check(&trace, HostSet::EMPTY).map(|violation| violation.certificate)
-    }
-
-    #[test]
-    fn node_removed_by_stale_request_need_not_converge() {
-        let removal_of_n3 = EventKind::Members {
-            at: LogPosition {
-                term: 1,
-                leader: HostId(1),
-                index: 2,
-            },
-            voters: [N1, N2].map(HostId).into_iter().collect(),
-            joint: HostSet::EMPTY,
-            learners: HostSet::EMPTY,
-        };
-        let request = |number| EventKind::Deliver {
-            from: HostId(4),
-            message: MessageId {
-                host: HostId(4),
-                number,
-            },
-            class: MessageKind::Members,
-        };
-        let older_request = request(1);
-        let newer_request = request(2);
-
-        // n1 receives two membership requests and removes n3, which ends in a different state.
-        let is_violated = |first_request, second_request| {
-            let steps = [
-                (TIME_NS, N1, first_request),
-                (TIME_NS, N1, second_request),
-                (TIME_NS, N1, removal_of_n3),
-                (TIME_NS, N1, EventKind::Final { state: 0 }),
-                (TIME_NS, N2, EventKind::Final { state: 0 }),
-                (TIME_NS, N3, EventKind::Final { state: 1 }),
-            ];
-            check(&crate::test_trace(NODE_COUNT, steps), HostSet::EMPTY).is_some()
-        };
-
-        assert!(is_violated(older_request, newer_request), "no request was stale");
-        assert!(!is_violated(newer_request, older_request), "a request was late");
-        assert!(!is_violated(older_request, older_request), "a request was duplicated");
+        check(&trace, trace.node_ids().collect()).map(|violation| violation.certificate)
     }
 
     /// Returns the nodes named in the violation.

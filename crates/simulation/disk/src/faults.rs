@@ -1,6 +1,7 @@
 //! Disk faults, and the selection of the operations that they affect.
 
 use litemap::LiteMap;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// The faults that are currently active on a disk.
@@ -23,6 +24,17 @@ pub struct DiskFaults {
     pub torn: bool,
 }
 
+/// A kind of damage to stored data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Damage {
+    /// One bit is flipped.
+    FlippedBit,
+    /// The file is cut short.
+    Truncation,
+    /// One sector that had data reads as zeros, as after a misdirected discard or the remapping of a bad sector.
+    ZeroedSector,
+}
+
 /// The write or sync at which a disk loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PowerLossPoint {
@@ -30,9 +42,10 @@ pub struct PowerLossPoint {
     pub fault_id: u32,
     /// The position of the operation, counting from 1 when the fault starts.
     pub nth: u64,
-    /// Whether to start counting at the next seek instead of at the start of the fault. A seek is a write that does not
-    /// begin where the previous write ended. Seeks occur when a process starts or switches between structures, for
-    /// example from a full journal to a new one, or from data to its header.
+    /// Whether to start counting at the next seek instead of at the start of the fault. A seek is a write that neither
+    /// continues nor overwrites one of the last two writes. Appends that alternate with updates of a header are thus
+    /// not seeks. Seeks occur when a process starts or switches between structures, for example from a full journal to
+    /// a new one.
     pub from_seek: bool,
 }
 
@@ -51,8 +64,8 @@ pub enum IoOutcome {
 #[derive(Debug, Default)]
 pub struct DiskOperationCounter {
     operations: u64,
-    /// The file and end offset of the last write.
-    last_write_end: Option<(u64, u64)>,
+    /// The file and byte range of the last two writes, oldest first.
+    last_writes: [Option<(u64, Range<u64>)>; 2],
     /// The absolute numbers of the operations that fail, by fault ID.
     fails_at: LiteMap<u32, u64>,
     power_loss: Option<PendingPowerLoss>,
@@ -87,7 +100,7 @@ impl DiskOperationCounter {
 
     /// Records that a new process uses the disk, so that its first write counts as a seek.
     pub fn reset_write_position(&mut self) {
-        self.last_write_end = None;
+        self.last_writes = [None, None];
     }
 
     /// Returns the number of writes and syncs so far.
@@ -112,10 +125,14 @@ impl DiskOperationCounter {
         }
     }
 
-    /// Remembers where a write ends. If it is a seek, schedules the power loss that has been waiting for one.
+    /// Remembers the position of a write. If it is a seek, schedules the power loss that has been waiting for one.
     fn record_write_position(&mut self, file: u64, range: Range<u64>) {
-        let is_seek = self.last_write_end != Some((file, range.start));
-        self.last_write_end = Some((file, range.end));
+        // A write overwrites an earlier one if it starts within it, and continues it if it starts at its end.
+        let follows = |(earlier_file, earlier): &(u64, Range<u64>)| {
+            *earlier_file == file && (earlier.start..=earlier.end).contains(&range.start)
+        };
+        let is_seek = !self.last_writes.iter().flatten().any(follows);
+        self.last_writes = [self.last_writes[1].take(), Some((file, range))];
 
         if is_seek
             && let Some(pending) = &mut self.power_loss
@@ -188,6 +205,37 @@ mod tests {
         assert_eq!(from_seek(2), Some(5));
         assert_eq!(from_seek(4), Some(7));
         assert_eq!(from_seek(5), None);
+    }
+
+    #[test]
+    fn seek_neither_continues_nor_overwrites_one_of_the_last_two_writes() {
+        // Bytes 0..9 are already written.
+        let first_seek = |writes: &[Range<u64>]| {
+            let operations: Vec<_> = writes.iter().cloned().map(Some).collect();
+            power_loss_index(1, CountFrom::NextSeek, &operations)
+        };
+
+        assert_eq!(first_seek(&[9..12, 12..15]), None);
+        assert_eq!(first_seek(&[0..9, 4..6]), None);
+        assert_eq!(first_seek(&[9..12, 0..2, 12..15, 0..2, 15..18]), None);
+
+        assert_eq!(first_seek(&[9..12, 13..15]), Some(1));
+        assert_eq!(first_seek(&[9..12, 12..15, 0..2]), Some(2));
+        assert_eq!(first_seek(&[9..12, 0..2, 12..15, 0..2, 20..30]), Some(4));
+    }
+
+    #[test]
+    fn write_to_another_file_is_a_seek() {
+        let mut counter = DiskOperationCounter::default();
+        counter.record(Some((0, 0..9)));
+        let point = PowerLossPoint {
+            fault_id: 3,
+            nth: 1,
+            from_seek: true,
+        };
+        counter.set_faults(&[], Some(point));
+
+        assert_eq!(counter.record(Some((1, 9..12))), IoOutcome::PowerLost);
     }
 
     #[test]

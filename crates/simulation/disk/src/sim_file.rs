@@ -4,6 +4,7 @@
 //! undoes all unsynced changes and then reapplies the changes that had reached the disk.
 
 use super::crash_model::{CrashModel, DurableHorizon};
+use super::faults::Damage;
 use super::keyed_random::{keyed_random, scale_below};
 use super::lost_data::LostData;
 use super::sparse_content::{Extent, PAGE_SIZE, SparseContent};
@@ -390,22 +391,34 @@ impl SimFile {
         newest_first.last().map_or(self.length, |oldest| oldest.length)
     }
 
-    /// Flips one bit or, if `truncates` is set, cuts the file short, at a position that `random` selects. Trailing zeros are
-    /// spared, because they are usually unused space. Returns `false` if the file has nothing else.
-    pub fn damage(&mut self, random: u64, truncates: bool) -> bool {
+    /// Damages the file at a position that `random` selects. Trailing zeros are spared, because they are usually unused
+    /// space. Some data always remains, because a blank file could not be told from a new disk. Returns `false` if the
+    /// file has too little data for that.
+    pub fn damage(&mut self, random: u64, damage: Damage) -> bool {
         self.sync();
-        let bytes = self.durable_bytes();
+        // The damage must show in reads, so it applies to the cached contents of pages whose sync has failed.
+        let mut bytes = Vec::new();
+        self.read(0, self.length, &mut bytes);
         let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else {
             return false;
         };
+        let first = bytes.iter().take_while(|byte| **byte == 0).count() as u64;
 
         let at = scale_below(random, last as u64 + 1);
-        if truncates {
-            // An empty file could not be told from a new disk.
-            self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, DiskTime::ZERO);
-        } else {
-            let flipped = bytes[at as usize] ^ (1 << (random % 8));
-            self.write(at, &[flipped], DiskTime::ZERO);
+        match damage {
+            Damage::FlippedBit => {
+                let flipped = bytes[at as usize] ^ (1 << (random % 8));
+                self.write(at, &[flipped], DiskTime::ZERO);
+            }
+            Damage::Truncation if first == last as u64 => return false,
+            Damage::Truncation => self.set_length(at.max(first + 1), CrashModel::Ext4, DiskTime::ZERO),
+            Damage::ZeroedSector if first / SECTOR_SIZE == last as u64 / SECTOR_SIZE => return false,
+            Damage::ZeroedSector => {
+                let zeros_skipped = bytes[at as usize..].iter().take_while(|byte| **byte == 0).count();
+                let start = (at + zeros_skipped as u64) / SECTOR_SIZE * SECTOR_SIZE;
+                let length = SECTOR_SIZE.min(self.length - start);
+                self.write(start, &vec![0; length as usize], DiskTime::ZERO);
+            }
         }
         self.sync();
         true
@@ -421,6 +434,11 @@ impl SimFile {
         self.unsynced.len()
     }
 
+    /// Returns `true` if no change is unsynced, and no failed sync has left a page unwritten.
+    pub fn is_durable(&self) -> bool {
+        self.unsynced.is_empty() && self.unwritten.is_empty()
+    }
+
     /// Returns the contents that would remain after a power loss if no unsynced change had been written back.
     pub fn durable_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.length as usize);
@@ -434,6 +452,12 @@ impl SimFile {
             for (at, before) in &change.before {
                 bytes[*at as usize..][..before.len()].copy_from_slice(before);
             }
+        }
+
+        for (offset, old) in &self.unwritten {
+            let rest = bytes.get_mut(*offset as usize..).unwrap_or_default();
+            let length = rest.len().min(old.len());
+            rest[..length].copy_from_slice(&old[..length]);
         }
         bytes
     }
@@ -703,9 +727,56 @@ mod tests {
                 file.write(4, b"!", DiskTime::of_operation(3));
             }
             file.sync();
+            assert_eq!(file.is_durable(), rewrites);
+            assert_eq!(file.durable_bytes(), expected);
+
             file.lose_power(&DurableHorizon::synced_at(DiskTime::of_operation(4)), None);
             assert_eq!(bytes(&file), expected);
         }
+    }
+
+    #[test]
+    fn zeroed_sector_is_any_one_sector_that_had_data() {
+        const SECTOR: usize = SECTOR_SIZE as usize;
+        // Sector 1 is blank, and sector 3 is incomplete.
+        let original = [&[1; SECTOR][..], &[0; SECTOR], &[2; SECTOR], &[3; 200]].concat();
+
+        let mut zeroed_sectors = BTreeSet::new();
+        for seed in 0..200 {
+            let mut file = SimFile::default();
+            file.write(0, &original, DiskTime::of_operation(1));
+            assert!(file.damage(keyed_random(seed, 0), Damage::ZeroedSector));
+
+            let damaged = file.durable_bytes();
+            let first_change = damaged.iter().zip(&original).position(|(new, old)| new != old);
+            let sector = first_change.expect("the damage should change data") / SECTOR;
+            let mut expected = original.clone();
+            expected.chunks_mut(SECTOR).nth(sector).unwrap().fill(0);
+            assert_eq!(damaged, expected, "seed {seed}");
+            zeroed_sectors.insert(sector);
+        }
+        assert_eq!(zeroed_sectors, BTreeSet::from([0, 2, 3]));
+    }
+
+    #[test]
+    fn repeated_damage_never_leaves_a_blank_file() {
+        for seed in 0..50 {
+            let mut file = SimFile::default();
+            file.write(0, &[1; 1500], DiskTime::of_operation(1));
+
+            for step in 0..20 {
+                let random = keyed_random(seed, step);
+                file.damage(random, [Damage::ZeroedSector, Damage::Truncation][random as usize % 2]);
+            }
+            assert!(file.durable_bytes().contains(&1), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn blank_file_has_no_sector_to_zero() {
+        let mut file = SimFile::default();
+        file.set_length(PAGE_SIZE, CrashModel::Ext4, DiskTime::of_operation(1));
+        assert!(!file.damage(7, Damage::ZeroedSector));
     }
 
     #[test]

@@ -17,6 +17,7 @@
 //! * [`format`](mod@format): human-readable descriptions of faults.
 //! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`nemesis_ranges`].
 //! * [`pattern`]: sequences of faults that follow the cluster's reactions.
+//! * [`step`]: lists of such faults as data, which property tests generate.
 //! * [`enumeration`]: every schedule within a bound.
 //! * [`target_remapping`]: rewrites targets after shrinking removes hosts.
 
@@ -36,6 +37,7 @@ pub mod pattern;
 pub mod sampler;
 pub mod schedule;
 pub mod schedule_validation;
+pub mod step;
 pub mod target_remapping;
 pub mod timeline;
 pub mod topology;

@@ -8,6 +8,7 @@
 use super::enumeration::Phase;
 use super::nemesis_ranges::NemesisRanges;
 use crate::kinds::FaultKindId;
+use crate::step::Step;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -109,6 +110,8 @@ pub struct PatternSchedule {
     pub patterns: Vec<FaultPattern>,
     /// The phases of an enumerated schedule, which run once, in place of patterns. They divide the time equally.
     pub phases: Vec<Phase>,
+    /// The steps of a property test's case, which run once, in place of patterns.
+    pub steps: Vec<Step>,
     /// The kinds of fault from which a random sequence chooses.
     pub kinds: Vec<FaultKindId>,
     /// The ranges of their parameters.
@@ -182,8 +185,8 @@ impl PatternSchedule {
         }
     }
 
-    /// Returns `true` if there are neither patterns nor phases.
+    /// Returns `true` if there are no patterns, phases or steps.
     pub fn is_empty(&self) -> bool {
-        self.patterns.is_empty() && self.phases.is_empty()
+        self.patterns.is_empty() && self.phases.is_empty() && self.steps.is_empty()
     }
 }

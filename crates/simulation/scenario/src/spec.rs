@@ -1,11 +1,13 @@
 //! The complete input of one run.
 
+use crate::size_limits::MAX_FAULTS;
 use crate::{Requirements, RunSettings, ScriptedOp, WorkloadSettings};
 use schism_checks::raft::ReportOptions;
 use schism_faults::kinds::FaultKindId;
 use schism_faults::message_chaos::MessageFault;
 use schism_faults::pattern::PatternSchedule;
 use schism_faults::schedule::{Fault, Origin};
+use schism_faults::step::Step;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -22,7 +24,7 @@ pub struct RunSpec {
     pub script: Vec<ScriptedOp>,
     /// The faults, ordered by start time.
     pub faults: Vec<Fault>,
-    /// The patterns or phases that add faults during the run. A recording lists those faults instead.
+    /// The patterns, phases or steps that add faults during the run. A recording lists those faults instead.
     pub reactions: PatternSchedule,
     /// The faults that did not start in the run that this one repeats. They count towards its verdict in the same way.
     pub skipped_faults: Vec<SkippedFault>,
@@ -39,6 +41,20 @@ impl RunSpec {
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> RunSpec {
         RunSpec { seed, ..self.clone() }
+    }
+
+    /// Makes `steps` run during the workload. The run is then conclusive only if one of their faults is exercised.
+    pub fn add_steps(&mut self, steps: Vec<Step>) {
+        self.reactions = PatternSchedule {
+            may_affect_disks: steps.iter().any(|step| step.action.affects_disks()),
+            steps,
+            excluded_kinds: self.reactions.excluded_kinds.clone(),
+            until_ms: self.settings.timing.duration_ms,
+            max_failures: u64::MAX,
+            max_faults: MAX_FAULTS,
+            ..PatternSchedule::default()
+        };
+        self.requirements.needs_fault = true;
     }
 
     /// Returns the options for checking the Raft state that external programs report.

@@ -48,8 +48,8 @@ impl HostSet {
     pub const EMPTY: HostSet = HostSet(0);
 
     /// Creates a set that contains only `host`.
-    pub fn singleton(host: HostId) -> HostSet {
-        HostSet(1 << host.index())
+    pub const fn singleton(host: HostId) -> HostSet {
+        HostSet(1 << host.0)
     }
 
     /// Adds `host` to the set.
@@ -68,7 +68,7 @@ impl HostSet {
     }
 
     /// Returns the hosts that are in either set.
-    pub fn union(self, other: HostSet) -> HostSet {
+    pub const fn union(self, other: HostSet) -> HostSet {
         HostSet(self.0 | other.0)
     }
 

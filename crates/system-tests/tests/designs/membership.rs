@@ -2,9 +2,12 @@
 
 use crate::runs::{assert_passes, run_seed};
 use schism_checks::CheckName;
+use schism_checks::leader_tenures::tenures;
 use schism_designs::RAFT_RS;
 use schism_faults::kinds::Membership;
+use schism_property_tests::{Failure, check_property};
 use schism_run::CompletedRun;
+use schism_run::metrics::situations::Situation;
 use schism_scenario::{Scenario, load};
 use schism_trace::{EventKind, HostId};
 
@@ -62,4 +65,35 @@ fn voters_can_become_learners() {
     });
     assert_eq!(members.unwrap(), "n1, n2, n3 | n5");
     assert!(events.iter().any(|event| event.kind == EventKind::VotersChanged));
+}
+
+/// The voters have just restarted, so none of them would ignore a request for its vote.
+#[test]
+fn election_timeout_does_not_make_a_learner_campaign() {
+    let text = r#"version = 1
+        name = "learner-timeout"
+        title = "A learner's timer expires"
+        sites = [{ name = "here", nodes = 3, clients = 1 }]
+        timing = { duration_ms = 12000 }
+        faults = [
+          { at_ms = 1000, for_ms = 8000, fault = "membership", voters = ["n1", "n2"], learners = ["n3"] },
+          { at_ms = 4000, for_ms = 500, fault = "crash", target = "n1" },
+          { at_ms = 4000, for_ms = 500, fault = "crash", target = "n2" },
+          { at_ms = 4550, fault = "election_timeout", target = "n3" },
+        ]"#;
+    let run = run_seed(&Scenario::parse("learner-timeout", text).unwrap(), RAFT_RS, 0);
+
+    assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
+    assert!(tenures(&run.trace).iter().all(|tenure| tenure.node != HostId(3)));
+}
+
+#[test]
+fn raft_rs_is_safe_and_recovers_in_generated_cases() -> Result<(), Failure> {
+    // This store ignores the settings for sessions and for its journal, and restarts without exiting.
+    let unreachable = [
+        Situation::SessionExpired,
+        Situation::JournalCompacted,
+        Situation::NodeStoppedByFailedDisk,
+    ];
+    check_property(file!(), &RAFT_RS, 500)?.without(&unreachable).check()
 }

@@ -6,6 +6,7 @@ use schism_faults::topology::{SiteSpec, Topology};
 use schism_linux::Command;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::{SimWorkload, SimulationError, SimulationSpec, SimulatorKind, simulate};
 use schism_trace::time::ScenarioTime;
@@ -237,7 +238,7 @@ impl SimWorkload for Workload {
         self.run.has_runtime_per_host
     }
 
-    fn is_done(&self, _now: ScenarioTime) -> bool {
+    fn is_done(&self, _now: ScenarioTime, _sim_state: &SimState) -> bool {
         if self.run.panics && !self.result.output.borrow().is_empty() {
             panic!("the requested panic");
         }

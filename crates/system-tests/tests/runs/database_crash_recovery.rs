@@ -4,9 +4,11 @@
 use schism_run::RunPlan;
 use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_scenario::Scenario;
+use schism_sim::disk::block_device::BlockDevice;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;
 use schism_sim::sim::simulate;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -112,12 +114,19 @@ fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<Recovery> {
     let node = move |host: Host| -> ProcessFuture {
         let observations = shared.clone();
         Box::pin(async move {
-            // The operation during which the power fails returns an error.
+            // An operation that fails, or during which the power fails, returns an error.
             let _ = run_counter(&host, size, &observations).await;
             std::future::pending().await
         })
     };
+    simulate_node(faults, seed, node);
 
+    let observations = observations.lock().unwrap();
+    observations.recovered.clone()
+}
+
+/// Runs one node for four seconds under `faults`.
+fn simulate_node(faults: &str, seed: u64, node: impl Fn(Host) -> ProcessFuture + 'static) {
     let text = format!(
         r#"
 version = 1
@@ -131,14 +140,11 @@ faults = [{faults}]
     );
     let run_spec = Scenario::parse("lives", &text).unwrap().generate(seed).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(node)).unwrap();
-
-    let observations = observations.lock().unwrap();
-    observations.recovered.clone()
 }
 
 #[test]
 fn synced_data_survives_power_loss_at_any_operation() {
-    // Each round has five writes and a sync, plus three operations if it compacts.
+    // Each round has five writes, a sync, a write of the header and another sync. A compaction adds one write.
     for at in (1..140).step_by(9) {
         let power = r#"fault = "power_loss", target = "n1", torn = true"#;
         let first = format!("{{ {power}, at_ms = 1000, for_ms = 1000, at_operation = {at} }}");
@@ -166,18 +172,82 @@ fn power_loss_during_creation_leaves_usable_disk() {
     }
 }
 
-/// A process crashes between a write and its sync. The next process recovers the write and relies on it, and then power
-/// fails.
+/// A write or sync fails. The next process reads the cache and relies on it, and then the power fails, either before
+/// that process has synced anything or after it has.
 #[test]
-fn recovered_data_is_durable() {
-    for seed in 0..40 {
-        let crash = r#"fault = "crash", at_ms = 1000, for_ms = 5, target = "n1""#;
-        let power = r#"fault = "power_loss", at_ms = 1010, for_ms = 100, target = "n1", torn = true"#;
-        let recovered = recovered_counts(&format!("{{ {crash} }}, {{ {power} }}"), 10, seed);
+fn recovered_data_is_durable_after_a_disk_error() {
+    for (at, power_ms) in (1..20).flat_map(|at| [(at, 310), (at, 400)]) {
+        let error = format!(r#"fault = "disk_errors", at_ms = 100, for_ms = 150, target = "n1", at_operation = {at}"#);
+        let crash = r#"fault = "crash", at_ms = 300, for_ms = 5, target = "n1""#;
+        let power = format!(r#"fault = "power_loss", at_ms = {power_ms}, for_ms = 3500, target = "n1""#);
+        let recovered = recovered_counts(&format!("{{ {error} }}, {{ {crash} }}, {{ {power} }}"), 5000, 5);
 
-        assert_eq!(recovered.len(), 3, "seed {seed}: {recovered:?}");
-        assert!(recovered[2].count >= recovered[1].count, "seed {seed}: {recovered:?}");
+        let context = format!("operation {at}, power loss at {power_ms} ms: {recovered:?}");
+        assert_eq!(recovered.len(), 3, "{context}");
+        assert!(recovered.iter().all(Recovery::has_synced_count), "{context}");
+        assert!(recovered[2].count >= recovered[1].count, "{context}");
     }
+}
+
+/// Runs a node that syncs the byte 1 and then the byte 2 under `fault`, syncs again later, crashes, and loses power.
+/// Returns the byte that each later process reads, and whether the disk counted as synced before the crash.
+fn bytes_after_sync_under(fault: &str) -> (Vec<u8>, bool) {
+    let observed = Arc::new(Mutex::new((Vec::new(), false)));
+    let shared = observed.clone();
+    let node = move |host: Host| -> ProcessFuture {
+        let observed = shared.clone();
+        Box::pin(async move {
+            let disk = host.disk();
+            if disk.is_empty().unwrap() {
+                disk.write(0, &[1]).unwrap();
+                disk.sync_data().unwrap();
+                disk.write(0, &[2]).unwrap();
+                host.sleep(Duration::from_millis(200)).await;
+                let _ = disk.sync_data();
+                host.sleep(Duration::from_millis(200)).await;
+                disk.sync_data().unwrap();
+                observed.lock().unwrap().1 = host.disk_operations_if_synced().is_some();
+            } else {
+                let mut byte = [0];
+                disk.read(0, &mut byte).unwrap();
+                disk.sync_data().unwrap();
+                observed.lock().unwrap().0.push(byte[0]);
+            }
+            std::future::pending().await
+        })
+    };
+
+    let fault = format!(r#"{{ {fault}, at_ms = 100, for_ms = 200, target = "n1" }}"#);
+    let crash = r#"{ fault = "crash", at_ms = 1000, for_ms = 100, target = "n1" }"#;
+    let power = r#"{ fault = "power_loss", at_ms = 2000, for_ms = 100, target = "n1" }"#;
+    simulate_node(&format!("{fault}, {crash}, {power}"), 1, node);
+    observed.lock().unwrap().clone()
+}
+
+#[test]
+fn data_of_a_failed_sync_is_readable_only_until_the_power_fails() {
+    let one_error = r#"fault = "disk_errors", at_operation = 1"#;
+    let failing_disk = r#"fault = "disk_errors""#;
+    let slow_disk = r#"fault = "slow_disk", extra_ms = 5"#;
+
+    assert_eq!(bytes_after_sync_under(one_error), (vec![2, 1], false));
+    assert_eq!(bytes_after_sync_under(failing_disk), (vec![2, 1], false));
+    assert_eq!(bytes_after_sync_under(slow_disk), (vec![2, 2], true));
+}
+
+#[test]
+fn zeroed_sector_stops_the_node_or_spares_the_synced_data() {
+    let fault = r#"{ fault = "corrupt_file", zero_sector = true, at_ms = 1000, for_ms = 2900, target = "n1" }"#;
+
+    let mut process_counts = BTreeSet::new();
+    for seed in 0..20 {
+        let recovered = recovered_counts(fault, 500, seed);
+        assert!(recovered.iter().all(Recovery::has_synced_count), "seed {seed}");
+        process_counts.insert(recovered.len());
+    }
+
+    // The sector belongs to the current journal under some seeds, and to an obsolete one under others.
+    assert_eq!(process_counts, BTreeSet::from([1, 2]));
 }
 
 #[test]

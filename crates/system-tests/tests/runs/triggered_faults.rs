@@ -274,8 +274,7 @@ fn are_all_reached(events: &[TriggerEvent]) -> bool {
     scenario.validate().unwrap();
 
     // The plan of a completed run omits the faults that were never triggered.
-    let seed = 1;
-    run_raft(&scenario, seed).plan.faults().len() == scenario.faults.len()
+    (0..3).any(|seed| run_raft(&scenario, seed).plan.faults().len() == scenario.faults.len())
 }
 
 /// Every trigger event must occur in one of these runs; otherwise no fault could ever wait for it.

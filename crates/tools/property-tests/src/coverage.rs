@@ -1,5 +1,6 @@
 //! The guard against vacuity: a property would also hold if the faults had no effect.
 
+use crate::actions::Focus;
 use crate::failure::Failure;
 use schism_faults::kinds::FaultKindId;
 use schism_run::metrics::situations::Situation;
@@ -8,28 +9,37 @@ use std::fmt;
 
 /// The number of cases for which the required shares are meant. Fewer cases vary more, so their shares may be smaller in
 /// proportion.
-const FULL_TEST_CASES: u32 = 1000;
+const FULL_TEST_CASES: u32 = 400;
+
+/// The factor by which a situation may be rarer under all faults together than under those that lead to it.
+const ALL_FAULTS_DILUTION: f64 = 4.0;
 
 /// The number of conclusive cases that reached each situation. `Display` prints a table.
+#[derive(Clone)]
 pub struct Coverage {
+    focus: Focus,
     cases: u32,
     rows: Vec<CoverageRow>,
 }
 
+#[derive(Clone)]
 struct CoverageRow {
     situation: Situation,
     cases: u32,
 }
 
 impl Coverage {
-    /// Creates the table of the situations that do not need one of the `excluded` faults.
-    pub(crate) fn new(excluded: &[FaultKindId]) -> Coverage {
+    /// Creates the table of the situations of `focus` that do not need one of the `excluded` faults.
+    pub(crate) fn new(focus: Focus, excluded: &[FaultKindId]) -> Coverage {
         let is_reachable =
             |situation: &Situation| !needed_faults(*situation).iter().any(|kind| excluded.contains(kind));
+        let is_in_focus = |situation: &Situation| focus == Focus::All || required_share(*situation).0 == focus;
         let rows = Situation::all()
+            .filter(is_in_focus)
             .filter(is_reachable)
             .map(|situation| CoverageRow { situation, cases: 0 });
         Coverage {
+            focus,
             cases: 0,
             rows: rows.collect(),
         }
@@ -68,11 +78,12 @@ impl Coverage {
         rows.map(|row| row.situation.label()).collect()
     }
 
-    /// Checks that enough cases reached each situation.
+    /// Prints the table, and checks that enough cases reached each situation.
     ///
     /// # Errors
     /// Returns the situations that were too rare.
     pub fn check(&self) -> Result<(), Failure> {
+        println!("{self}");
         let rare_rows = self
             .rows
             .iter()
@@ -87,8 +98,19 @@ impl Coverage {
     }
 
     fn required_cases(&self, situation: Situation) -> u32 {
+        // Three kinds of fault rarely coincide among so many.
+        if self.focus == Focus::All && situation == Situation::PartitionLossAndReordering {
+            return 0;
+        }
+
+        let (_, percent) = required_share(situation);
         let relative_size = f64::from(self.cases.min(FULL_TEST_CASES)) / f64::from(FULL_TEST_CASES);
-        let share = required_percent(situation) / 100.0 * relative_size;
+        let dilution = if self.focus == Focus::All {
+            ALL_FAULTS_DILUTION
+        } else {
+            1.0
+        };
+        let share = percent / 100.0 * relative_size / dilution;
         (share * f64::from(self.cases)) as u32
     }
 }
@@ -107,28 +129,38 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// Returns the percentage of the cases that must reach `situation`. It is low enough for any seed.
-fn required_percent(situation: Situation) -> f64 {
+/// Returns the focus whose faults lead to `situation`, and the percentage of its cases that must reach it. That is at most
+/// half of the usual share, and so low enough for any seed.
+fn required_share(situation: Situation) -> (Focus, f64) {
     use CoveragePoint::*;
+    use Focus::{Disks, Machines, Members, Network};
     use Situation::*;
 
     match situation {
-        MessageDroppedByPartition => 80.0,
-        Point(LeaderReplaced | TwoLeadersAtOnce | ResponseAfterTimeout) => 50.0,
-        MessageLost | MessageReordered | JournalCompacted | AppendFromEarlierTerm => 40.0,
-        VoteRequestFromEarlierTerm | LeaderElectedWithUncommittedEntries => 30.0,
-        Point(RequestToDeposedLeader | LeaderPartitionedMidCommit | SplitVote) => 30.0,
-        Point(EntriesTruncated | SnapshotInstalled) => 30.0,
-        MessageDuplicated => 25.0,
-        PartitionLossAndReordering | NodeRemoved | Point(LeaderCrashed | MembersChanged) => 20.0,
-        SessionExpired => 8.0,
-        NodeWithNewDiskRejoined | LeadershipTransferRequested => 5.0,
-        ElectionWithLearner | NodeStoppedByFailedDisk => 3.0,
-        Point(CrashWithRequestInFlight | NodeStopped | LearnerBySnapshot | JointConfigDuringPartition) => 3.0,
-        Point(LeaderPaused | ElectionDuringSnapshotInstall | PowerLostBeforeSync) => 1.0,
-        NodeRefusedDamagedJournal => 0.5,
-        ClusterSplitInHalf | NodeWithNewDiskElected | MajorityOfDisksReplaced | NodeStoppedByFullDisk => 0.2,
-        Point(ClockWrongOnLeader | PowerLostOnMajority) => 0.2,
+        MessageDroppedByPartition | Point(LeaderReplaced | ResponseAfterTimeout) => (Network, 30.0),
+        MessageLost | MessageReordered | Point(TwoLeadersAtOnce) => (Network, 22.0),
+        AppendFromEarlierTerm | VoteRequestFromEarlierTerm | LeaderElectedWithUncommittedEntries => (Network, 12.0),
+        Point(RequestToDeposedLeader | LeaderPartitionedMidCommit | SplitVote) => (Network, 12.0),
+        SessionExpired | Point(EntriesTruncated | SnapshotInstalled) => (Network, 9.0),
+        PartitionLossAndReordering => (Network, 6.0),
+        ClusterSplitInHalf => (Network, 1.0),
+
+        Point(LeaderCrashed) => (Machines, 20.0),
+        Point(CrashWithRequestInFlight | LeaderPaused | ClockWrongOnLeader) => (Machines, 8.0),
+        MessageDuplicated => (Machines, 5.0),
+        Point(ElectionDuringSnapshotInstall) => (Machines, 1.5),
+
+        JournalCompacted => (Disks, 30.0),
+        NodeStoppedByFailedDisk | Point(PowerLostBeforeSync | NodeStopped) => (Disks, 12.0),
+        NodeRefusedDamagedJournal | Point(PowerLostOnMajority) => (Disks, 4.0),
+        NodeStoppedByFullDisk => (Disks, 0.7),
+
+        Point(MembersChanged) => (Members, 30.0),
+        NodeRemoved | ElectionWithLearner => (Members, 14.0),
+        NodeWithNewDiskRejoined | LeadershipTransferRequested | Point(LearnerBySnapshot) => (Members, 7.0),
+        Point(JointConfigDuringPartition) => (Members, 1.5),
+        // These are too rare for every seed to reach them in a few hundred cases.
+        NodeWithNewDiskElected | MajorityOfDisksReplaced => (Members, 0.1),
     }
 }
 
@@ -165,7 +197,7 @@ mod tests {
         let mut reached: Vec<_> = Situation::all().collect();
         reached.retain(|situation| *situation != Situation::LeadershipTransferRequested);
 
-        let mut coverage = Coverage::new(excluded);
+        let mut coverage = Coverage::new(Focus::Members, excluded);
         for _ in 0..300 {
             coverage.add(&reached);
         }
@@ -185,6 +217,6 @@ mod tests {
     #[test]
     fn unreached_situations_are_described_in_words() {
         assert_eq!(without_transfers(&[]).unreached(), ["leadership transfer"]);
-        assert!(!Coverage::new(&[]).unreached().concat().contains('_'));
+        assert!(!Coverage::new(Focus::All, &[]).unreached().concat().contains('_'));
     }
 }

@@ -41,7 +41,7 @@ pub enum Failure {
     },
     /// Too few cases reached the situations with these names.
     RareSituations(Vec<&'static str>),
-    /// A saved case may no longer generate the run for which it was saved.
+    /// A saved case no longer generates the run for which it was saved.
     OutdatedCase {
         /// The file of saved cases.
         file: PathBuf,
@@ -63,9 +63,9 @@ pub struct FailedCase {
 }
 
 impl Failure {
-    /// Minimizes and records the run of a schedule that has failed.
-    pub(crate) fn minimize(number: usize, system: &dyn TestedSystem, schedule: &Schedule) -> Failure {
-        match FailedCase::new(number, system, schedule) {
+    /// Records the run of a schedule that has failed, and first minimizes it if `shrinks` is set.
+    pub(crate) fn explain(number: usize, system: &dyn TestedSystem, schedule: &Schedule, shrinks: bool) -> Failure {
+        match FailedCase::new(number, system, schedule, shrinks) {
             Ok(case) => Failure::Case(Box::new(case)),
             Err(error) => Failure::NoVerdict { number, error },
         }
@@ -73,10 +73,15 @@ impl Failure {
 }
 
 impl FailedCase {
-    fn new(number: usize, system: &dyn TestedSystem, schedule: &Schedule) -> Result<FailedCase, RunError> {
+    fn new(
+        number: usize,
+        system: &dyn TestedSystem,
+        schedule: &Schedule,
+        shrinks: bool,
+    ) -> Result<FailedCase, RunError> {
         let spec = system.generate(schedule)?;
         let mut run = run_and_replay(system, &spec)?;
-        if let Some(check) = run.outcome.most_specific_failure() {
+        if shrinks && let Some(check) = run.outcome.most_specific_failure() {
             run = run_and_replay(system, &minimize(system, &spec, check)?)?;
         }
 
@@ -166,8 +171,8 @@ impl fmt::Debug for Failure {
             Failure::OutdatedCase { file, line } => {
                 write!(
                     f,
-                    "no case fails, but the one saved at {}:{line} is outdated: the generator has changed, so its seed may \
-                     give another run. Delete that line. To keep a failure across versions, copy its recording to sims/regressions",
+                    "no case fails, but the one saved at {}:{line} is outdated: a strategy has changed, so its seed \
+                     gives another run. Delete that line. To keep a failure across versions, copy its recording to sims/regressions",
                     file.display()
                 )
             }

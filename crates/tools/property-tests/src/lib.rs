@@ -2,29 +2,36 @@
 //!
 //! This crate is internal to schism, and any release may change it. Use `schism` or `schism-openraft`.
 //!
-//! * [`cases`] is a proptest strategy for a cluster, its settings, its clients and its faults.
-//! * [`check_property`] runs those cases on all cores, and [`check_schedules`] runs fixed ones, such as [`every_schedule`]
-//!   within a bound.
+//! A *case* is a [`Cluster`] and a list of [steps](schism_faults::step).
+//!
+//! * [`clusters`] and [`steps`] are the proptest strategies for the two, and [`actions`] has those for what a step does.
+//! * A [`Testbed`] runs the cases of one property, and explains the one that fails.
+//! * [`check_property`] runs the cases of all kinds on all cores, and [`check_schedules`] runs fixed schedules, such as
+//!   [`every_schedule`] within a bound.
 //! * [`Coverage`] guards against a test that passes because its faults had no effect.
 //! * [`Failure`] is a minimized run, with its explanation and its replay command.
 
-mod case;
+pub mod actions;
+mod cluster;
 mod coverage;
 mod failure;
-mod machine_events;
 mod saved_cases;
 mod scenario_builder;
 mod schedules;
 mod search;
+mod step_lists;
+mod testbed;
 mod tested_system;
 
-pub use case::{Case, FaultMix, cases};
+pub use actions::Focus;
+pub use cluster::{ClockRate, Cluster, clusters};
 pub use coverage::Coverage;
 pub use failure::{FailedCase, Failure};
-pub use machine_events::MachineEvent;
 pub use scenario_builder::{FIRST_LEADER, ScenarioBuilder, Schedule};
 pub use schedules::{check_schedules, every_schedule, power_loss_schedules};
-pub use search::{check_property, config};
+pub use search::check_property;
+pub use step_lists::steps;
+pub use testbed::Testbed;
 pub use tested_system::TestedSystem;
 
 use schism_run::RunOutcome;
@@ -34,8 +41,8 @@ use schism_run::RunOutcome;
 /// Safety: no split-brain, no lost write, a linearizable history, all invariants of the Raft paper's figure 3, and the
 /// rules of membership changes.
 ///
-/// Liveness: a connected majority serves its clients during the faults. Once they have ended, every client is served and
-/// the replicas converge within ten failover times.
+/// Liveness: a healthy, connected majority serves its clients, also under faults that never end. Within ten failover
+/// times after the workload, the last change of members has completed and the replicas have converged.
 pub fn is_safe_and_recovers(outcome: &RunOutcome) -> bool {
     outcome.violations.is_empty() && outcome.two_writers_s == 0.0
 }

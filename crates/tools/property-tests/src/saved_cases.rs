@@ -1,101 +1,155 @@
 //! Detects saved cases that no longer generate the run for which they were saved.
 //!
-//! proptest saves only the seed of a failing case. After a change to the generator, that seed gives another run, which may
-//! pass although the bug remains. The comment of each saved seed therefore names the version of the generator.
+//! proptest saves only the seed of a failing case. After a change to a strategy, that seed gives another run, which may
+//! pass although the bug remains. A comment after each saved seed therefore has the fingerprint of its run.
 
-use crate::case::{Case, cases};
+use crate::actions::Focus;
 use crate::failure::Failure;
+use crate::scenario_builder::Schedule;
 use proptest::prelude::*;
-use proptest::strategy::ValueTree;
-use proptest::test_runner::TestRunner;
-use schism_scenario::{DeclaredSystem, Generator};
-use schism_trace::digest::DigestHasher;
-use std::fmt;
+use proptest::test_runner::{FailurePersistence, FileFailurePersistence};
+use schism_scenario::Scenario;
+use schism_trace::digest::{Digest, DigestHasher};
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
-/// The extension of the file of saved cases, which is next to the test's source file.
-pub(crate) const EXTENSION: &str = "proptest-regressions";
+/// The start of a line on which proptest has saved a seed.
+const SEED_PREFIX: &str = "cc ";
 
-/// The number of runs from which [`GENERATOR_VERSION`] is computed.
-const SAMPLE_RUNS: usize = 32;
+/// A digest of the cluster and the steps of a case.
+#[derive(Clone, Copy)]
+pub(crate) struct Fingerprint(Digest);
 
-/// A digest of some generated runs. Unlike a number, it changes even if nobody remembers to change it.
-static GENERATOR_VERSION: LazyLock<String> = LazyLock::new(|| {
-    let mut runner = TestRunner::deterministic();
-    let strategy = cases();
+impl Fingerprint {
+    pub(crate) fn of(schedule: &Schedule) -> Fingerprint {
+        let Schedule {
+            scenario,
+            steps,
+            clocks,
+            ends_idle,
+            seed,
+        } = schedule;
+        let Scenario {
+            settings,
+            workload,
+            swarm,
+            faults,
+            ..
+        } = scenario;
+        let parts = (settings, workload, swarm, faults, steps, clocks, ends_idle, seed);
 
-    let mut hasher = DigestHasher::default();
-    for _ in 0..SAMPLE_RUNS {
-        let case = strategy.new_tree(&mut runner).unwrap().current();
-        let schedule = case.to_schedule(&[]);
-        let generator = Generator::without_measurement(schedule.scenario.into(), DeclaredSystem::default()).unwrap();
-        let spec = generator.generate(schedule.seed).unwrap();
-        hasher.add(&serde_json::to_string(&spec).unwrap());
+        let mut hasher = DigestHasher::default();
+        hasher.add(&serde_json::to_string(&parts).expect("a schedule is serializable"));
+        Fingerprint(hasher.finish())
     }
-    format!("generator {:.8}", hasher.finish().to_string())
-});
 
-/// A case whose `Debug` form, which proptest saves as a comment, ends with the version of the generator.
-pub(crate) struct VersionedCase(pub Case);
-
-impl fmt::Debug for VersionedCase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}, {}", self.0, *GENERATOR_VERSION)
-    }
-}
-
-/// Returns an error if `config` loads a case that another version of the generator has saved.
-pub(crate) fn check_versions(config: &ProptestConfig) -> Result<(), Failure> {
-    let Some(file) = find_file(config) else {
-        return Ok(());
-    };
-
-    // proptest has already warned about a file that cannot be read.
-    let text = std::fs::read_to_string(&file).unwrap_or_default();
-    let is_outdated = |line: &str| line.starts_with("cc ") && !line.trim_end().ends_with(&*GENERATOR_VERSION);
-    match text.lines().position(is_outdated) {
-        Some(index) => Err(Failure::OutdatedCase { file, line: index + 1 }),
-        None => Ok(()),
+    fn to_comment(self) -> String {
+        format!("# The seed above generates case {:.8}.", self.0.to_string())
     }
 }
 
-/// Returns the file from which `config` loads saved cases, if it exists.
-fn find_file(config: &ProptestConfig) -> Option<PathBuf> {
-    config.failure_persistence.as_ref()?;
-    let relative = Path::new(config.source_file?).with_extension(EXTENSION);
+/// The file in which proptest saves the failing cases of a property.
+pub(crate) struct SavedCases {
+    /// The path relative to the workspace, or `None` if cases are not saved.
+    path: Option<PathBuf>,
+}
 
-    // Source paths are relative to the workspace, but a test runs in the directory of its package.
-    let package = std::env::current_dir().ok()?;
-    let mut candidates = package.ancestors().map(|directory| directory.join(&relative));
-    candidates.find(|file| file.exists())
+fn extension(focus: Focus) -> &'static str {
+    match focus {
+        Focus::Network => "network.proptest-regressions",
+        Focus::Machines => "machines.proptest-regressions",
+        Focus::Disks => "disks.proptest-regressions",
+        Focus::Members => "members.proptest-regressions",
+        Focus::All => "proptest-regressions",
+    }
+}
+
+impl SavedCases {
+    /// Returns the persistence for a property. Each has its own file, because a seed means nothing to another strategy.
+    pub(crate) fn persistence(focus: Focus) -> Box<dyn FailurePersistence> {
+        Box::new(FileFailurePersistence::WithSource(extension(focus)))
+    }
+
+    pub(crate) fn new(config: &ProptestConfig, focus: Focus) -> SavedCases {
+        let source = config.source_file.filter(|_| config.failure_persistence.is_some());
+        SavedCases {
+            path: source.map(|source| Path::new(source).with_extension(extension(focus))),
+        }
+    }
+
+    /// Returns the path and the text of the file, if it exists. proptest warns about one that cannot be read.
+    fn read(&self) -> Option<(PathBuf, String)> {
+        // A test runs in the directory of its package.
+        let relative = self.path.as_ref()?;
+        let package = std::env::current_dir().ok()?;
+        let mut candidates = package.ancestors().map(|directory| directory.join(relative));
+
+        let file = candidates.find(|file| file.exists())?;
+        let text = std::fs::read_to_string(&file).ok()?;
+        Some((file, text))
+    }
+
+    /// Adds the fingerprint of the `failed` case, if proptest has just saved its seed.
+    pub(crate) fn label_new_case(&self, failed: Fingerprint) {
+        let Some((file, text)) = self.read() else { return };
+        if text.lines().last().is_some_and(|line| line.starts_with(SEED_PREFIX)) {
+            // Without its fingerprint, the case is reported as outdated, so an error is not lost.
+            let _ = std::fs::write(file, format!("{text}{}\n", failed.to_comment()));
+        }
+    }
+
+    /// Returns an error unless each saved case is among those that were `tried`.
+    pub(crate) fn check_replayed(&self, tried: &[Fingerprint]) -> Result<(), Failure> {
+        let Some((file, text)) = self.read() else {
+            return Ok(());
+        };
+
+        let lines: Vec<&str> = text.lines().collect();
+        for (index, line) in lines.iter().enumerate() {
+            let is_replayed = || {
+                tried
+                    .iter()
+                    .any(|case| lines.get(index + 1) == Some(&&*case.to_comment()))
+            };
+            if line.starts_with(SEED_PREFIX) && !is_replayed() {
+                return Err(Failure::OutdatedCase { file, line: index + 1 });
+            }
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ScenarioBuilder;
+    use proptest::test_runner::TestRunner;
 
     #[test]
-    fn case_of_another_generator_is_outdated() {
+    fn saved_seed_that_generates_another_case_is_outdated() {
         let directory = tempfile::tempdir().unwrap();
         let source = directory.path().join("test.rs");
         let config = ProptestConfig {
             source_file: Some(source.to_str().unwrap().to_owned().leak()),
-            ..crate::config(1)
+            failure_persistence: Some(SavedCases::persistence(Focus::Disks)),
+            ..ProptestConfig::default()
         };
-        assert!(check_versions(&config).is_ok(), "no case is saved");
+        let saved_cases = SavedCases::new(&config, Focus::Disks);
+        let [failed, other] = [1, 2].map(|seed| Fingerprint::of(&ScenarioBuilder::new(3).to_schedule(seed)));
+        assert!(saved_cases.check_replayed(&[]).is_ok(), "no case is saved");
 
-        let failing = |_| Err(TestCaseError::fail("the property does not hold"));
-        let result = TestRunner::new(config.clone()).run(&cases().prop_map(VersionedCase), failing);
-        assert!(result.is_err());
-        assert!(check_versions(&config).is_ok(), "this generator has saved the case");
+        let failing = |()| Err(TestCaseError::fail("the property does not hold"));
+        TestRunner::new(config).run(&Just(()), failing).unwrap_err();
+        assert!(
+            saved_cases.check_replayed(&[failed]).is_err(),
+            "the seed has no fingerprint"
+        );
 
-        let file = source.with_extension(EXTENSION);
-        let saved = std::fs::read_to_string(&file).unwrap();
-        std::fs::write(&file, saved.replace(&*GENERATOR_VERSION, "")).unwrap();
+        saved_cases.label_new_case(failed);
+        assert!(saved_cases.check_replayed(&[other, failed]).is_ok());
 
-        let message = format!("{:?}", check_versions(&config).unwrap_err());
-        let location = format!("{}:{}", file.display(), saved.lines().count());
+        let (file, text) = saved_cases.read().unwrap();
+        let message = format!("{:?}", saved_cases.check_replayed(&[other]).unwrap_err());
+        let location = format!("{}:{}", file.display(), text.lines().count() - 1);
         assert!(message.contains(&location), "{message}");
     }
 }

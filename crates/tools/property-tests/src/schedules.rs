@@ -1,7 +1,7 @@
 //! Checks a property under fixed fault schedules.
 
 use crate::failure::Failure;
-use crate::scenario_builder::{BASE, RESTART_MS, ScenarioBuilder, Schedule};
+use crate::scenario_builder::{BASE, ScenarioBuilder, Schedule};
 use crate::tested_system::{TestedSystem, run_in_parallel};
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::PowerLoss;
@@ -12,6 +12,10 @@ use schism_scenario::Scenario;
 const INTERRUPTED_OPERATIONS: u64 = 16;
 /// The time from the start of the count of disk operations to the restart.
 const POWER_LOSS_MS: u64 = 250;
+/// The time that a machine gets to start before its power can fail again.
+const RESTART_MS: u64 = 20;
+/// The time by which a cluster has formed.
+const FORMED_MS: u64 = 100;
 
 /// Returns every fault schedule within `bound`, which has the syntax of `schism sweep --enumerate`.
 ///
@@ -28,10 +32,7 @@ pub fn every_schedule(bound: &str) -> Vec<Schedule> {
     scenario.settings.entries_per_message = Some(1);
 
     (0..bound.count())
-        .map(|seed| Schedule {
-            scenario: scenario.clone(),
-            seed,
-        })
+        .map(|seed| Schedule::new(scenario.clone(), seed))
         .collect()
 }
 
@@ -42,22 +43,22 @@ pub fn power_loss_schedules() -> Vec<Schedule> {
     for at_operation in 1..=INTERRUPTED_OPERATIONS {
         let mut scenario = lose_power_in_turn(at_operation);
         scenario.set_snapshot_entries(1000);
-        scenarios.push(scenario.build_without_nemesis());
+        scenarios.push(scenario.clone());
 
         scenario.snapshot_often();
-        scenarios.push(scenario.build_without_nemesis());
+        scenarios.push(scenario);
     }
 
     (1..)
         .zip(scenarios)
-        .map(|(seed, scenario)| Schedule { scenario, seed })
+        .map(|(seed, scenario)| scenario.to_schedule(seed))
         .collect()
 }
 
 /// Makes each of three nodes lose power while it is up to date, and again while it catches up.
 fn lose_power_in_turn(at_operation: u64) -> ScenarioBuilder {
     let mut scenario = ScenarioBuilder::new(3);
-    let mut start_ms = scenario.nemesis.start_ms;
+    let mut start_ms = FORMED_MS;
 
     // The first leader comes last, so that no election interrupts the writes to its followers.
     for target in scenario.nodes().into_iter().rev() {
@@ -99,7 +100,7 @@ fn run_schedules(
         let number = outcomes.len() + 1;
         let run = result.map_err(|error| Failure::NoVerdict { number, error })?;
         if !holds(&run.outcome) {
-            return Err(Failure::minimize(number, system, schedule));
+            return Err(Failure::explain(number, system, schedule, true));
         }
         outcomes.push(run.outcome);
     }

@@ -2,12 +2,16 @@
 
 use crate::scenario_builder::{BASE, Schedule};
 use rayon::prelude::*;
+use schism_faults::kinds::FaultKindId;
 use schism_run::generator::declared_system;
-use schism_run::{RunError, RunOptions, System};
+use schism_run::{RunError, RunOptions, RunPlan, System};
 use schism_scenario::{DeclaredSystem, Generator, RunSettings, RunSpec};
 use schism_search::runner::{Capture, InProcessRunner, RunSummary, Runner};
+use schism_trace::HostId;
+use schism_trace::time::DurationExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 /// The number of cases that each core gets at a time. With more, cores wait less for each other, but a failure takes
 /// longer to be noticed.
@@ -18,8 +22,13 @@ pub trait TestedSystem: Sync {
     /// Returns the name that recordings store.
     fn name(&self) -> String;
 
-    /// Returns the faults that the system tolerates, and its other promises.
-    fn declaration(&self) -> DeclaredSystem;
+    /// Returns the faults that the system tolerates, and its other promises, if it has these `settings`.
+    fn declaration(&self, settings: &RunSettings) -> DeclaredSystem;
+
+    /// Returns the kinds of fault that the system does not tolerate.
+    fn excluded_faults(&self) -> Vec<FaultKindId> {
+        self.declaration(&BASE.settings).assumptions.excluded_faults
+    }
 
     /// Returns the runner that executes its runs.
     fn runner(&self) -> Box<dyn Runner + '_>;
@@ -51,8 +60,25 @@ pub trait TestedSystem: Sync {
         let mut scenario = schedule.scenario.clone();
         self.configure(&mut scenario.settings);
 
-        let generator = Generator::without_measurement(scenario.into(), self.declaration())?;
-        Ok(generator.generate(schedule.seed)?)
+        let declaration = self.declaration(&scenario.settings);
+        for (node, rate) in (1..).map(HostId).zip(&schedule.clocks) {
+            scenario
+                .faults
+                .extend(rate.to_fault(node, declaration.assumptions.max_drift_ppm));
+        }
+
+        let generator = Generator::without_measurement(scenario.into(), declaration)?;
+        let mut spec = generator.generate(schedule.seed)?;
+        if !schedule.steps.is_empty() {
+            spec.add_steps(schedule.steps.clone());
+        }
+        if schedule.ends_idle {
+            // The clients may need until their timeout to end their last operations.
+            let timing = &spec.settings.timing;
+            let idle = RunPlan::new(&spec).load.recovery + Duration::from_millis(timing.operation_timeout_ms);
+            spec.settings.timing.duration_ms += idle.whole_millis();
+        }
+        Ok(spec)
     }
 
     /// Runs `schedule`, and finds the situations that it reaches.
@@ -73,8 +99,8 @@ impl TestedSystem for System {
         self.to_string()
     }
 
-    fn declaration(&self) -> DeclaredSystem {
-        declared_system(&*self.instantiate(&BASE.settings).cluster)
+    fn declaration(&self, settings: &RunSettings) -> DeclaredSystem {
+        declared_system(&*self.instantiate(settings).cluster)
     }
 
     fn runner(&self) -> Box<dyn Runner + '_> {

@@ -129,7 +129,12 @@ struct RunningNode<'a> {
 }
 
 async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, mailbox: &Mailbox) -> StopReason {
-    let disk = match Database::open(host.disk(), DISK_FORMAT) {
+    // What a program has saved survives a crash of its process, even without a sync.
+    let opened = Database::open(host.disk(), DISK_FORMAT).and_then(|disk| {
+        disk.recover_unsynced_writes()?;
+        Ok(disk)
+    });
+    let disk = match opened {
         Ok(disk) => disk,
         Err(error) => return StopReason::Disk(error),
     };

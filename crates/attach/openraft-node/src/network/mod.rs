@@ -21,6 +21,8 @@ use peer_client::REFUSAL;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::{HostId, MessageKind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The request for a node's ID, which is the only one without a recipient.
@@ -31,24 +33,36 @@ const NODE_ID_REQUEST: &[u8] = &[];
 pub struct HostNetwork<A> {
     pub(crate) host: Host,
     pub(crate) adapter: A,
+    is_replication_suspended: Arc<AtomicBool>,
 }
 
 impl<A: NetworkAdapter> RaftNetworkFactory<A::Config> for HostNetwork<A> {
     type Network = PeerClient<A>;
 
     async fn new_client(&mut self, target: NodeIdOf<A::Config>, _node: &NodeOf<A::Config>) -> PeerClient<A> {
-        PeerClient::new(self.host.clone(), self.adapter.clone(), target)
+        let mut client = PeerClient::new(self.host.clone(), self.adapter.clone(), target);
+        client.is_replication_suspended = self.is_replication_suspended.clone();
+        client
     }
 }
 
 impl<A: NetworkAdapter> HostNetwork<A> {
     /// Creates the network of the node on `host`.
     pub fn new(host: Host, adapter: A) -> HostNetwork<A> {
-        HostNetwork { host, adapter }
+        HostNetwork {
+            host,
+            adapter,
+            is_replication_suspended: Arc::default(),
+        }
+    }
+
+    /// While this is set, appends and snapshots fail as if their recipients were unreachable.
+    pub fn set_replication_suspended(&self, is_suspended: bool) {
+        self.is_replication_suspended.store(is_suspended, Ordering::Relaxed);
     }
 
     /// Asks the node on `target` for its ID. Returns `None` if there is no response within `timeout`.
-    pub(crate) async fn request_node_id(&self, target: HostId, timeout: Duration) -> Option<NodeIdOf<A::Config>> {
+    pub async fn request_node_id(&self, target: HostId, timeout: Duration) -> Option<NodeIdOf<A::Config>> {
         let transport = self.host.transport();
         let call = transport.call(target, MessageKind::Other, NODE_ID_REQUEST.to_vec(), timeout, None);
         self.adapter.decode_id(&call.await.ok()?)

@@ -17,7 +17,8 @@ use openraft::{OptionalSend, RaftNetworkV2};
 use schism_sim::host::{Host, lock};
 use schism_sim::network::rpc_transport::RpcError;
 use schism_trace::{HostId, MessageKind};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The longest timeout of an append, in heartbeat intervals.
@@ -37,6 +38,7 @@ pub struct PeerClient<A: NetworkAdapter> {
     target_host: HostId,
     /// The timeout of the next append, or `None` before the first.
     append_timeout: Mutex<Option<Duration>>,
+    pub(super) is_replication_suspended: Arc<AtomicBool>,
 }
 
 #[derive(Clone)]
@@ -54,6 +56,7 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> PeerClient<A> {
             adapter,
             target,
             append_timeout: Mutex::new(None),
+            is_replication_suspended: Arc::default(),
         }
     }
 
@@ -135,6 +138,11 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> PeerClient<A> {
     async fn send(&self, request: EncodedRequest, timeout: Duration) -> Result<Vec<u8>, RpcError> {
         // While a node replaces its predecessor, both are members.
         if self.target_host == self.host.id() {
+            return Err(RpcError::NotSent);
+        }
+
+        let is_replication = matches!(request.kind, MessageKind::AppendEntries | MessageKind::InstallSnapshot);
+        if is_replication && self.is_replication_suspended.load(Ordering::Relaxed) {
             return Err(RpcError::NotSent);
         }
 

@@ -2,7 +2,7 @@
 
 use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimDirectory, SimFileSystem, StartedSync};
 use crate::crash_model::{CrashModel, DurableHorizon};
-use crate::faults::IoOutcome;
+use crate::faults::{Damage, IoOutcome};
 use crate::keyed_random::keyed_random;
 use crate::lost_data::LostData;
 use crate::sim_file::SimFile;
@@ -195,7 +195,7 @@ impl SimFileSystem {
 
     /// Damages the largest file whose path contains `pattern`, as [`SimFile::damage`] describes. Returns `false` if no such
     /// file has any data.
-    pub fn damage_file(&mut self, pattern: &str, random: u64, truncates: bool) -> bool {
+    pub fn damage_file(&mut self, pattern: &str, random: u64, damage: Damage) -> bool {
         let matching = self
             .regular_files()
             .filter(|(path, ..)| format!("/{path}").contains(pattern));
@@ -203,7 +203,7 @@ impl SimFileSystem {
         sort(&mut files);
 
         for (_, id) in files {
-            let is_damaged = self.change_file(id, |file| file.damage(random, truncates));
+            let is_damaged = self.change_file(id, |file| file.damage(random, damage));
             if is_damaged == Some(true) {
                 return true;
             }

@@ -2,6 +2,7 @@
 
 use super::prelude::*;
 use crate::combined_effects::ProcessState;
+use schism_disk::faults::Damage;
 
 /// Damage to stored data. The process crashes, and one file is damaged before it restarts at the end of the fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,9 +14,12 @@ pub struct CorruptFile {
     /// A part of the file's path. The largest file that matches is damaged.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub file: String,
-    /// Whether the file is cut short. Otherwise one bit is flipped.
+    /// Whether the file is cut short, instead of having a flipped bit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub truncate: bool,
+    /// Whether a sector of 512 bytes is zeroed, instead of having a flipped bit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub zero_sector: bool,
 }
 
 impl CorruptFile {
@@ -25,6 +29,7 @@ impl CorruptFile {
             target: target.into(),
             file: String::new(),
             truncate: false,
+            zero_sector: false,
         }
     }
 
@@ -33,6 +38,27 @@ impl CorruptFile {
     pub fn with_truncation(mut self, truncate: bool) -> CorruptFile {
         self.truncate = truncate;
         self
+    }
+
+    /// Sets the kind of damage.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_damage(mut self, damage: Damage) -> CorruptFile {
+        self.truncate = damage == Damage::Truncation;
+        self.zero_sector = damage == Damage::ZeroedSector;
+        self
+    }
+
+    /// Returns the kind of damage.
+    #[doc(hidden)]
+    pub fn damage(&self) -> Damage {
+        if self.truncate {
+            Damage::Truncation
+        } else if self.zero_sector {
+            Damage::ZeroedSector
+        } else {
+            Damage::FlippedBit
+        }
     }
 }
 
@@ -43,7 +69,11 @@ impl fmt::Display for CorruptFile {
         } else {
             format!("file `{}`", self.file)
         };
-        let damage = if self.truncate { "truncated" } else { "corrupted" };
+        let damage = match self.damage() {
+            Damage::FlippedBit => "corrupted",
+            Damage::Truncation => "truncated",
+            Damage::ZeroedSector => "zeroed in one sector",
+        };
         write!(f, "{file} of {} {damage}", self.target.0)
     }
 }
@@ -53,16 +83,28 @@ impl FaultDefinition for CorruptFile {
         name: "corrupt_file",
         family: FaultFamily::Disk,
         title: "bad file",
-        summary: "the process crashes, and a file has a flipped bit or is truncated when it restarts",
+        summary: "the process crashes, and a file has a flipped bit or a zeroed sector, or is truncated, when it restarts",
         fields: &[
             FieldDescriptor::TARGET,
             FieldDescriptor::new("file", "a part of the path (default: the largest file)"),
             FieldDescriptor::new("truncate", "whether the file is truncated"),
+            FieldDescriptor::new("zero_sector", "whether a sector of 512 bytes is zeroed"),
         ],
         nemesis_policy: NemesisPolicy::Never("most systems assume that synced data stays intact"),
         min_nodes: 3,
         impact: NodeImpact::Stopped,
     };
+
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
+        if self.truncate && self.zero_sector {
+            return field_error(
+                "zero_sector",
+                "`truncate` is set too",
+                "use one fault for each kind of damage",
+            );
+        }
+        validator.validate_node_or_role(&self.target)
+    }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         FaultEffect::Process(resolver.resolve(&self.target), ProcessState::Crashed)
@@ -73,6 +115,7 @@ impl FaultDefinition for CorruptFile {
             target: sampler.random_node_or_role(),
             file: String::new(),
             truncate: sampler.one_in(2),
+            zero_sector: false,
         }
     }
 

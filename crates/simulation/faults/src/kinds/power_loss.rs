@@ -24,8 +24,8 @@ pub struct PowerLoss {
     pub at_operation: Option<u64>,
     /// Whether `at_operation` counts from the disk's next seek.
     ///
-    /// A seek is the first write of a process, or a write that does not continue where the previous one ended. Journal
-    /// rewrites and header updates cause seeks.
+    /// A seek is the first write of a process, or a write that neither continues nor overwrites one of the last two
+    /// writes. The compaction of a journal causes a seek, but appends that alternate with updates of a header do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_seek: bool,
 }
@@ -87,7 +87,7 @@ impl FaultDefinition for PowerLoss {
             ),
             FieldDescriptor::new(
                 "from_seek",
-                "whether `at_operation` counts from the next non-sequential write",
+                "whether `at_operation` counts from the next seek, such as a compaction",
             ),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,

@@ -11,6 +11,7 @@ use schism_faults::schedule::FaultSubject;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, HostSet};
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,6 +20,28 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest timeout of a request.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// One request of the admin client.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct MembershipAttempt {
+    /// The requested members.
+    pub members: Members,
+    /// The time at which the request was sent.
+    #[serde(rename = "sent_at_ns")]
+    pub sent_at: ScenarioTime,
+    /// The response, if it says that the change is committed.
+    pub confirmation: Option<Confirmation>,
+}
+
+/// A response that a change of members is committed.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// The time at which it arrived.
+    #[serde(rename = "at_ns")]
+    pub at: ScenarioTime,
+    /// The nodes that do not have their requested roles yet.
+    pub pending: HostSet,
+}
 
 /// The order in which requests go to the nodes. A hint only interrupts the rotation, because a deposed leader and its
 /// followers could otherwise keep the client from reaching any other node.
@@ -58,31 +81,44 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes that are not stateless are voters.
 ///
-/// Each iteration compares the members that the faults request with those that the cluster has confirmed, and sends
-/// one request if they differ, or if a member has a new disk and must be added again.
+/// It sends one request at a time, for as long as some node does not have the role that the faults request for it, or has
+/// a new disk and must be added again.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     let member_nodes = host
         .sim_state()
         .with_active_faults(|active| active.topology().member_nodes());
     let timeout = request_timeout(&shared);
-    // The current members, if they are known.
-    let mut confirmed = Some(Members::from_voters(member_nodes));
+    let mut last_requested = Members::from_voters(member_nodes);
+    let mut based_on = 0;
     let mut targets = TargetRotation {
         nodes: member_nodes.iter().collect(),
         hint: None,
     };
 
     loop {
-        let change = requested_change(&host, &shared);
-        let are_members_confirmed = confirmed == Some(change.members);
-        let has_replaced_member = !change.replaced.intersection(change.members.nodes()).is_empty();
-        if are_members_confirmed && !has_replaced_member {
+        let members = host.sim_state().with_active_faults(|active| active.members());
+        let replaced = update_replaced_nodes(&host, &shared);
+
+        // An earlier request may take effect even if it is never confirmed, so no node's role is known.
+        let are_members_new = members != last_requested;
+        if are_members_new {
+            shared.unconfirmed_nodes.set(member_nodes);
+        }
+        let replaced_members = replaced.intersection(members.nodes());
+        shared.unconfirmed_nodes.update(|nodes| nodes.union(replaced_members));
+
+        if shared.unconfirmed_nodes.get().is_empty() {
             // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
             // admin client, and would then diverge.
             host.sim_state().reconfiguration_needed().await;
             continue;
         }
 
+        let change = MembershipChange {
+            members,
+            replaced,
+            based_on,
+        };
         let request = ReconfigureRequest {
             client: &host,
             node: targets.current(),
@@ -92,37 +128,32 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         let Some(response) = shared.cluster.reconfigure(request) else {
             // The system does not support the change. A node with a new disk then has to recover by itself.
             shared.replaced_nodes.set(HostSet::EMPTY);
-            if are_members_confirmed {
-                // Only a replacement was requested, so no membership fault has been ignored.
-                continue;
+            shared.unconfirmed_nodes.set(HostSet::EMPTY);
+            if are_members_new {
+                return report_unsupported(&host, members);
             }
-            report_unsupported(&host, change.members);
-            return;
+            continue;
         };
 
-        // The request may take effect even if it is never confirmed, so the members are unknown until it succeeds.
-        confirmed = None;
-        let removed = member_nodes.difference(change.members.nodes());
-        record_started_change(&shared, removed, change.replaced, host.scenario_time());
+        last_requested = members;
+        record_attempt(&shared, change, host.scenario_time());
 
         match response.await {
             ReconfigureResult::Done => {
-                confirmed = Some(change.members);
-                record_completed_change(&shared, change.members, removed, host.scenario_time());
+                record_confirmation(&shared, members, HostSet::EMPTY, host.scenario_time());
                 continue;
+            }
+            ReconfigureResult::Outdated { configuration } => {
+                based_on = configuration;
+                continue;
+            }
+            ReconfigureResult::Incomplete { pending } => {
+                record_confirmation(&shared, members, pending, host.scenario_time());
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
             ReconfigureResult::Unknown => targets.advance(None),
         }
         host.sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// Returns the members that the active faults request, and the nodes that must be added again.
-fn requested_change(host: &Host, shared: &SharedClientState) -> MembershipChange {
-    MembershipChange {
-        members: host.sim_state().with_active_faults(|active| active.members()),
-        replaced: update_replaced_nodes(host, shared),
     }
 }
 
@@ -134,23 +165,38 @@ fn update_replaced_nodes(host: &Host, shared: &SharedClientState) -> HostSet {
     replaced
 }
 
-/// Records that a request to remove or replace nodes is in flight.
-fn record_started_change(shared: &SharedClientState, removed: HostSet, replaced: HostSet, now: ScenarioTime) {
+/// Records that a request for `change` is in flight.
+fn record_attempt(shared: &SharedClientState, change: MembershipChange, now: ScenarioTime) {
+    shared.membership_attempts.borrow_mut().push(MembershipAttempt {
+        members: change.members,
+        sent_at: now,
+        confirmation: None,
+    });
+
+    let removed = shared.topology.member_nodes().difference(change.members.nodes());
     shared.absent_nodes.update(|absent| absent.union(removed));
-    begin_absences(shared, removed.union(replaced), now);
+    begin_absences(shared, removed.union(change.replaced), now);
 }
 
-/// Records that the cluster has confirmed `members`, and that the nodes in `removed` are not among them.
-fn record_completed_change(shared: &SharedClientState, members: Members, removed: HostSet, now: ScenarioTime) {
-    shared.replaced_nodes.set(HostSet::EMPTY);
-    shared.reconfigured_at.set(now);
-    end_absences(shared, members.nodes(), now);
+/// Records that the cluster has confirmed the last request, which was for `members`, except for the `pending` nodes.
+fn record_confirmation(shared: &SharedClientState, members: Members, pending: HostSet, now: ScenarioTime) {
+    let mut attempts = shared.membership_attempts.borrow_mut();
+    let attempt = attempts.last_mut().expect("a request precedes its confirmation");
+    attempt.confirmation = Some(Confirmation { at: now, pending });
+
+    shared.unconfirmed_nodes.set(pending);
+    shared.replaced_nodes.update(|replaced| replaced.intersection(pending));
+    end_absences(shared, members.nodes().difference(pending), now);
+    if pending.is_empty() {
+        shared.reconfigured_at.set(now);
+    }
 
     // A node whose time to recover has passed while it was absent is not tested again.
-    let failed = shared.recovery.failed_nodes();
+    let stay_absent = pending.union(shared.recovery.failed_nodes());
+    let removed = shared.topology.member_nodes().difference(members.nodes());
     shared
         .absent_nodes
-        .update(|absent| removed.union(absent.intersection(failed)));
+        .update(|absent| removed.union(absent.intersection(stay_absent)));
 }
 
 /// Records that `nodes` may not be members from now on.

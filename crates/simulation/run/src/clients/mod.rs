@@ -25,17 +25,19 @@ pub mod ticket_sale;
 mod warm_up;
 pub mod workload_config;
 
+pub use membership_admin::{Confirmation, MembershipAttempt};
 pub use shared_state::MemberAbsence;
 pub use ticket_sale::InteractiveCustomers;
 pub use warm_up::WarmUpTimeout;
 pub use workload_config::ClientLoadConfig;
 
 use crate::progress::MeasurementProgress;
-use crate::systems::{Cluster, ExecutorRequirement, Observability};
+use crate::systems::{Cluster, ExecutorRequirement, Observability, PromisedAvailability};
 use client::{Client, OperationSource};
 use final_requests::UsedWrites;
 use litemap::LiteMap;
 use schism_checks::history::History;
+use schism_faults::active_faults::ProcessState;
 use schism_faults::schedule::FaultKind;
 use schism_scenario::ScriptedOp;
 use schism_sim::executor::host_task::ProcessFuture;
@@ -84,6 +86,10 @@ pub struct ClientReport {
     pub absences: Vec<MemberAbsence>,
     /// The nodes that have a new disk, and that the admin client did not add again.
     pub replaced_nodes: HostSet,
+    /// The nodes for which the role that the admin client requested last was not confirmed.
+    pub unconfirmed_nodes: HostSet,
+    /// The requests of the admin client, in order.
+    pub membership_attempts: Vec<MembershipAttempt>,
     /// See [`crate::systems::SystemUnderTest::warm_up_exchanges`].
     pub warm_up_exchanges: Vec<(RequestId, String)>,
     /// See [`crate::systems::SystemUnderTest::untested_features`].
@@ -178,7 +184,8 @@ impl ClusterSimulation {
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> ClusterSimulation {
         let mut kinds = spec.schedule.faults.iter().map(|fault| &fault.kind);
-        let changes_members = kinds.any(|kind| matches!(kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
+        let changes_members = kinds.any(|kind| matches!(kind, FaultKind::Membership(_) | FaultKind::Wipe(_)))
+            || spec.patterns.steps.iter().any(|step| step.action.changes_members());
         let first_client_host = spec.topology.client_hosts().next().map(|(_, host)| host);
         let administrator = if changes_members { first_client_host } else { None };
 
@@ -322,6 +329,8 @@ impl ClusterSimulation {
             absent_nodes: self.shared.absent_nodes.get(),
             absences: self.shared.absences.take(),
             replaced_nodes: self.shared.replaced_nodes.get(),
+            unconfirmed_nodes: self.shared.unconfirmed_nodes.get(),
+            membership_attempts: self.shared.membership_attempts.take(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             untested_features: self.shared.cluster.untested_features(),
             has_ended_early: self.has_ended_early.get(),
@@ -369,6 +378,27 @@ impl ClusterSimulation {
             bytes: schism_trace::postcard_encoding::encode(&fields),
             decode: schism_trace::postcard_encoding::decode,
         }
+    }
+
+    /// Returns the nodes for which the end of the run waits. Under faults that never end, a system with a majority can
+    /// bring up to date only the nodes that work and that reach its leader.
+    fn recovering_nodes(&self, sim_state: &SimState) -> HostSet {
+        let nodes = self.shared.topology.all_nodes();
+        let Some(leader) = sim_state.recorder().leader() else {
+            return nodes;
+        };
+        if self.shared.properties.availability != PromisedAvailability::WithMajority {
+            return nodes;
+        }
+
+        sim_state.with_active_faults(|active| {
+            let is_working = |node: HostId| {
+                let disk = active.disk_state(node);
+                active.process_state(node) == ProcessState::Running && !disk.fails && !disk.full
+            };
+            let reachable = nodes.iter().filter(|node| active.are_linked(leader, *node));
+            reachable.filter(|node| is_working(*node)).collect()
+        })
     }
 
     /// Returns the key-value map of each node that exposes its state.
@@ -491,13 +521,21 @@ impl SimWorkload for ClusterSimulation {
         [next_purchase, next_evaluation, next_stop].into_iter().flatten().min()
     }
 
-    fn is_done(&self, now: ScenarioTime) -> bool {
+    fn is_done(&self, now: ScenarioTime, sim_state: &SimState) -> bool {
         if now < self.next_poll.get() || !self.shared.all_finished() {
             return false;
         }
         self.next_poll.set(now + CONVERGENCE_POLL_INTERVAL);
 
-        let states = self.node_states();
+        let recovering = self.recovering_nodes(sim_state);
+        let is_reconfiguring = !self.shared.unconfirmed_nodes.get().intersection(recovering).is_empty();
+        if is_reconfiguring && self.shared.properties.exposes_state {
+            return false;
+        }
+
+        let members = sim_state.with_active_faults(|active| active.members().nodes());
+        let mut states = self.node_states();
+        states.retain(|(node, _)| recovering.contains(*node) && members.contains(*node));
         let first = states.first().map(|(_, state)| state);
         let have_converged = states.iter().all(|(_, state)| Some(state) == first);
         have_converged && self.shared.cluster.check_final_state(now)

@@ -2,6 +2,7 @@
 
 use super::attempt_log::AttemptLog;
 use super::load_balancer::LoadBalancer;
+use super::membership_admin::MembershipAttempt;
 use super::node_recovery::NodeRecovery;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
@@ -51,6 +52,10 @@ pub(crate) struct SharedClientState {
     pub absences: RefCell<Vec<MemberAbsence>>,
     /// The nodes that have a new disk, and that the admin client has not yet added again.
     pub replaced_nodes: Cell<HostSet>,
+    /// The nodes for which the role that the admin client wants has not been confirmed.
+    pub unconfirmed_nodes: Cell<HostSet>,
+    /// The requests of the admin client, in order.
+    pub membership_attempts: RefCell<Vec<MembershipAttempt>>,
     /// The time at which the last membership change completed.
     pub reconfigured_at: Cell<ScenarioTime>,
     /// The first ID available for unscripted operations.
@@ -129,6 +134,8 @@ impl SharedClientState {
             absent_nodes: Cell::default(),
             absences: RefCell::default(),
             replaced_nodes: Cell::default(),
+            unconfirmed_nodes: Cell::default(),
+            membership_attempts: RefCell::default(),
             reconfigured_at: Cell::default(),
             first_free_id: load.first_free_id(),
             next_ids,

@@ -147,6 +147,9 @@ pub struct MembershipChange {
     pub members: Members,
     /// The nodes that have been given a new disk since the last change that succeeded.
     pub replaced: HostSet,
+    /// The configuration that the change replaces, as [`ReconfigureResult::Outdated`] last named it, or else 0. A system
+    /// that compares it with its own cannot be changed by a late copy of an earlier request.
+    pub based_on: u64,
 }
 
 /// The parameters of one attempt to change the members.
@@ -171,6 +174,17 @@ pub type ReconfigureFuture<'a> = Pin<Box<dyn Future<Output = ReconfigureResult> 
 pub enum ReconfigureResult {
     /// The requested nodes are now the only members.
     Done,
+    /// The change is committed, except that some of the requested members have kept their roles because they do not
+    /// respond.
+    Incomplete {
+        /// Those nodes.
+        pending: HostSet,
+    },
+    /// Nothing was changed, because [`MembershipChange::based_on`] is not the current configuration.
+    Outdated {
+        /// A number that identifies the current configuration, such as its index in the log.
+        configuration: u64,
+    },
     /// The node cannot perform the change.
     Refused {
         /// The node to try instead, if known.

@@ -4,12 +4,12 @@
 //! Connectivity is derived from the active faults. The trace is used only to identify leaders, because clients that
 //! cannot reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and
 //! clocks, and every pair communicates in both directions with normal latency and loss. Effects too small to trigger a
-//! timeout, such as slight latency or realistic clock drift, are ignored.
+//! timeout, such as slight latency, are ignored, and so is the clock drift that the system declares as tolerated.
 //!
 //! Only members count towards a majority. If clients send their requests to other nodes, such as gateways, one of those
 //! must be connected to it in the same way.
 
-use super::data_loss::loss_times;
+use super::membership_history::MembershipPeriod;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
 use litemap::LiteMap;
 use schism_checks::leader_tenures::{LeaderTenure, tenures};
@@ -21,7 +21,7 @@ use schism_faults::schedule::Fault;
 use schism_faults::topology::TargetRole;
 use schism_sim::sim::SimulationSpec;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
+use schism_trace::{HostId, HostSet, MessageKind, Trace};
 use std::time::Duration;
 use tiny_sort::stable::sort_by_key;
 
@@ -40,15 +40,16 @@ pub(crate) struct SearchLimitReached;
 
 /// The healthy nodes and links during an interval in which the active faults do not change.
 #[derive(Debug, Clone)]
-struct Connectivity {
+pub(super) struct Connectivity {
     from: ScenarioTime,
     /// For each healthy node, the healthy nodes that it is connected to, including itself. Indexed by [`HostId`].
     links: Vec<HostSet>,
     /// The nodes that each client host can reach. The set is empty if the host cannot reach a leader.
     clients: Vec<(HostId, HostSet)>,
-    /// Every voter set requested so far. A membership change takes time and may never complete, so any of them may be
-    /// in effect.
+    /// See [`MembershipPeriod::voter_sets`].
     voters: Vec<HostSet>,
+    /// See [`MembershipPeriod::replaced`].
+    replaced: HostSet,
     /// The nodes through which clients can be served.
     entry_points: HostSet,
 }
@@ -60,32 +61,88 @@ struct Majority {
     clients: HostSet,
 }
 
-/// Returns the majorities that stayed connected for longer than `min_duration`. The search covers the period from the start
-/// of the first fault to the end of the last fault or of the workload.
-///
-/// If several majorities are connected at the same time, only one is returned. Delays of up to `slack` are ignored.
-pub(crate) fn find_connected_majorities(
-    spec: &SimulationSpec,
-    trace: &Trace,
-    min_duration: Duration,
-    slack: Duration,
-) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
-    let timeline = spec.timeline();
-    let search_end = spec.fault_period_end();
-    let is_long_enough = timeline
-        .first_start()
-        .is_some_and(|start| start + min_duration < search_end);
-    if !is_long_enough {
-        return Ok(Vec::new());
+/// The run in which majorities are sought.
+pub(super) struct MajoritySearch<'a> {
+    pub spec: &'a SimulationSpec,
+    pub trace: &'a Trace,
+    pub membership: &'a [MembershipPeriod],
+    /// The longest delay that is negligible.
+    pub slack: Duration,
+    /// The largest drift of a clock that the system declares as tolerated.
+    pub max_drift_ppm: u64,
+}
+
+impl MajoritySearch<'_> {
+    /// Returns the majorities that stayed connected for longer than `min_duration`. The search covers the period from the
+    /// start of the first fault to the end of the last fault or of the workload.
+    ///
+    /// If several majorities are connected at the same time, only one is returned.
+    pub(super) fn find_majorities(&self, min_duration: Duration) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
+        let search_end = self.spec.fault_period_end();
+        let first_start = self.spec.timeline().first_start();
+        let is_long_enough = first_start.is_some_and(|start| start + min_duration < search_end);
+        if !is_long_enough {
+            return Ok(Vec::new());
+        }
+
+        let mut majorities = successive_majorities(&self.intervals_from(ScenarioTime::ZERO))?;
+        for majority in &mut majorities {
+            majority.until = majority.until.min(search_end);
+        }
+        majorities.retain(|majority| majority.until > majority.from + min_duration);
+        Ok(majorities)
     }
 
-    let intervals = connectivity_intervals(spec, trace, slack);
-    let mut majorities = successive_majorities(&intervals)?;
-    for majority in &mut majorities {
-        majority.until = majority.until.min(search_end);
+    /// Returns the connectivity that lasts throughout the quiet period, or `None` if the run has no faults.
+    pub(super) fn final_connectivity(&self) -> Option<Connectivity> {
+        let intervals = self.intervals_from(self.spec.quiet_period_start());
+        intervals.into_iter().reduce(|common, next| common.intersect(&next))
     }
-    majorities.retain(|majority| majority.until > majority.from + min_duration);
-    Ok(majorities)
+
+    /// Returns the connectivity of each interval that ends after `since`, starting at the first fault. An interval ends when
+    /// the active faults or the voters change, or when the last slow write of a node completes.
+    fn intervals_from(&self, since: ScenarioTime) -> Vec<Connectivity> {
+        let Ok(mut active) = self.spec.initial_fault_state() else {
+            return Vec::new();
+        };
+        let spans = fault_spans(self.trace);
+        let tenures = tenures(self.trace);
+        let timeline = self.spec.timeline();
+
+        let mut slow_writes = SlowWrites::default();
+        let mut transitions = timeline.transitions.iter().peekable();
+        let mut intervals = Vec::new();
+
+        let mut next_interval_start = transitions.peek().map(|transition| transition.time);
+        while let Some(now) = next_interval_start {
+            while let Some(transition) = transitions.next_if(|transition| transition.time == now) {
+                active.apply(transition, role_holders(&spans, transition.fault as usize));
+            }
+            slow_writes.update(&active, now);
+
+            let started_periods = self.membership.partition_point(|period| period.from <= now);
+            let next_period = self.membership.get(started_periods).map(|period| period.from);
+            let next_transition = transitions.peek().map(|transition| transition.time);
+            let changes = [next_transition, next_period, slow_writes.next_end(now)];
+            next_interval_start = changes.into_iter().flatten().min();
+            if next_interval_start.is_some_and(|end| end <= since) {
+                continue;
+            }
+
+            let health = Health {
+                search: self,
+                active: &active,
+                writes: &slow_writes,
+                membership: &self.membership[started_periods - 1],
+                now,
+            };
+            // Leaders count if they lead at any time before the faults change again.
+            let faults_change_at = next_transition.unwrap_or(ScenarioTime::NEVER);
+            let leaders = leaders_during(&tenures, now.max(since), faults_change_at);
+            intervals.push(Connectivity::new(&health, leaders));
+        }
+        intervals
+    }
 }
 
 /// Returns the majorities of `intervals` in order, each for as long as it stays connected. Their periods may overlap.
@@ -149,118 +206,11 @@ fn earliest_start(intervals: &[Connectivity], last: usize) -> Result<usize, Sear
     Ok(first)
 }
 
-/// Returns the client hosts that can reach a connected majority after the last change of the faults, or `None` if there
-/// is no such majority.
-pub(crate) fn find_final_clients(
-    spec: &SimulationSpec,
-    trace: &Trace,
-    slack: Duration,
-) -> Result<Option<HostSet>, SearchLimitReached> {
-    let intervals = connectivity_intervals(spec, trace, slack);
-    let Some(last) = intervals.last() else { return Ok(None) };
-    Ok(last.find_majority()?.map(|majority| majority.clients))
-}
-
-/// Returns the connectivity of each interval, starting at the first fault. An interval ends when the active faults
-/// change, or when the last slow write of a node completes.
-fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration) -> Vec<Connectivity> {
-    let Ok(mut active) = spec.initial_fault_state() else {
-        return Vec::new();
-    };
-    let spans = fault_spans(trace);
-    let tenures = tenures(trace);
-    let data_losses = loss_times(spec, trace);
-    let timeline = spec.timeline();
-
-    let mut voters = VoterSets::new(active.members().voters, trace);
-    let mut slow_writes = SlowWrites::default();
-    let mut transitions = timeline.transitions.iter().peekable();
-    let mut intervals = Vec::new();
-
-    let mut next_interval_start = transitions.peek().map(|transition| transition.time);
-    while let Some(now) = next_interval_start {
-        while let Some(transition) = transitions.next_if(|transition| transition.time == now) {
-            active.apply(transition, role_holders(&spans, transition.fault as usize));
-        }
-        voters.request(active.members().voters);
-        slow_writes.update(&active, now);
-
-        // Leaders and losses of data count if they occur at any time before the faults change again.
-        let next_transition = transitions.peek().map(|transition| transition.time);
-        let faults_change_at = next_transition.unwrap_or(ScenarioTime::NEVER);
-        let leaders = leaders_during(&tenures, now, faults_change_at);
-        let lost = lost_before(&data_losses, faults_change_at);
-
-        let health = Health {
-            active: &active,
-            writes: &slow_writes,
-            lost,
-            now,
-            slack,
-        };
-        intervals.push(Connectivity::new(&health, &voters.possible, leaders));
-
-        let next_write_end = slow_writes.next_end(now);
-        next_interval_start = [next_transition, next_write_end].into_iter().flatten().min();
-    }
-    intervals
-}
-
 fn leaders_during(tenures: &[LeaderTenure], from: ScenarioTime, until: ScenarioTime) -> HostSet {
     let during = tenures
         .iter()
         .filter(|tenure| tenure.from < until && tenure.until >= from);
     during.map(|tenure| tenure.node).collect()
-}
-
-fn lost_before(losses: &[(ScenarioTime, HostId)], until: ScenarioTime) -> HostSet {
-    losses
-        .iter()
-        .filter(|(lost_at, _)| *lost_at < until)
-        .map(|(_, node)| *node)
-        .collect()
-}
-
-/// The sets of voters that may be in effect after the membership changes that have been requested so far.
-struct VoterSets {
-    possible: Vec<HostSet>,
-    last_requested: HostSet,
-    /// Whether an operator's commands make the changes.
-    uses_commands: bool,
-}
-
-impl VoterSets {
-    fn new(initial: HostSet, trace: &Trace) -> VoterSets {
-        let uses_commands = trace.events.iter().any(|event| event.kind == EventKind::CommandStart);
-        VoterSets {
-            possible: vec![initial],
-            last_requested: initial,
-            uses_commands,
-        }
-    }
-
-    fn request(&mut self, requested: HostSet) {
-        // Commands change one member at a time, so any set in between may be in effect.
-        if self.uses_commands {
-            let added = requested.difference(self.last_requested);
-            let removed = self.last_requested.difference(requested);
-            for node in added.union(removed).iter().map(HostSet::singleton) {
-                for set in self.possible.clone() {
-                    self.add(set.union(node));
-                    self.add(set.difference(node));
-                }
-            }
-        }
-
-        self.add(requested);
-        self.last_requested = requested;
-    }
-
-    fn add(&mut self, set: HostSet) {
-        if !self.possible.contains(&set) {
-            self.possible.push(set);
-        }
-    }
 }
 
 /// Returns a description of the node, if any, that had a disk fault and was leader throughout `from..until`.
@@ -356,13 +306,11 @@ fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack: Durat
 
 /// The condition of the nodes and links at one instant.
 struct Health<'a> {
+    search: &'a MajoritySearch<'a>,
     active: &'a ActiveFaults,
     writes: &'a SlowWrites,
-    /// The nodes that have lost data.
-    lost: HostSet,
+    membership: &'a MembershipPeriod,
     now: ScenarioTime,
-    /// The longest delay that is negligible.
-    slack: Duration,
 }
 
 impl Health<'_> {
@@ -375,26 +323,29 @@ impl Health<'_> {
     }
 
     fn is_node_healthy(&self, node: HostId) -> bool {
+        let slack = self.search.slack;
         let is_running = self.active.process_state(node) == ProcessState::Running
             && self.active.named_process_states(node).is_empty();
 
         let disk = self.active.disk_state(node);
-        let is_disk_fast = disk.extra <= self.slack && !self.writes.is_delayed(node, self.now, self.slack);
+        let is_disk_fast = disk.extra <= slack && !self.writes.is_delayed(node, self.now, slack);
         let disk_without_delay = DiskState {
             extra: Duration::ZERO,
             ..disk
         };
-        let is_disk_intact = disk_without_delay == DiskState::default() && !self.lost.contains(node);
+        let is_disk_intact = disk_without_delay == DiskState::default() && !self.membership.damaged.contains(node);
 
         let clock = self.active.clock_state(node);
         let clock_error = Duration::from_nanos(clock.offset_ns.unsigned_abs());
-        let is_clock_right = clock_error <= self.slack && clock.drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM);
+        let max_drift_ppm = self.search.max_drift_ppm.max(NEGLIGIBLE_PPM.into());
+        let is_clock_right = clock_error <= slack && clock.drift_ppm.unsigned_abs() <= max_drift_ppm;
 
         is_running && is_disk_fast && is_disk_intact && is_clock_right
     }
 
     fn is_link_healthy(&self, from: HostId, to: HostId) -> bool {
-        let Health { active, slack, .. } = *self;
+        let active = self.active;
+        let slack = self.search.slack;
         let is_baseline = |kind: &MessageKind| {
             is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack)
         };
@@ -423,7 +374,8 @@ impl Health<'_> {
 impl Connectivity {
     /// Computes the connectivity of the interval that starts with `health`. `leaders_in_interval` holds the nodes that were
     /// leader at some point before the next change to the faults.
-    fn new(health: &Health<'_>, voters: &[HostSet], leaders_in_interval: HostSet) -> Connectivity {
+    fn new(health: &Health<'_>, leaders_in_interval: HostSet) -> Connectivity {
+        let voters = &health.membership.voter_sets;
         let topology = health.active.topology();
         let is_link_healthy = |from, to| health.is_link_healthy(from, to);
         let alive_nodes = health.alive_nodes();
@@ -459,7 +411,8 @@ impl Connectivity {
             from: health.now,
             links,
             clients,
-            voters: voters.to_vec(),
+            voters: voters.clone(),
+            replaced: health.membership.replaced,
             entry_points,
         }
     }
@@ -477,14 +430,27 @@ impl Connectivity {
             .map(|((client, own), (_, other))| (*client, own.intersection(*other)))
             .collect();
 
-        let later = if self.from > other.from { self } else { other };
+        let mut voters = self.voters.clone();
+        voters.extend(other.voters.iter().filter(|set| !self.voters.contains(set)));
+
         Connectivity {
-            from: later.from,
+            from: self.from.max(other.from),
             links,
             clients,
-            voters: later.voters.clone(),
+            voters,
+            replaced: self.replaced.union(other.replaced),
             entry_points: self.entry_points.intersection(other.entry_points),
         }
+    }
+
+    /// Returns the client hosts that can reach a connected majority, or `None` if there is no such majority.
+    pub(super) fn majority_clients(&self) -> Result<Option<HostSet>, SearchLimitReached> {
+        Ok(self.find_majority()?.map(|majority| majority.clients))
+    }
+
+    /// Returns the healthy nodes that `node` is connected to, including itself. There are none if it is not healthy.
+    pub(super) fn peers(&self, node: HostId) -> HostSet {
+        self.links[node.index()]
     }
 
     /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
@@ -497,7 +463,7 @@ impl Connectivity {
         let mut reachable_sets: Vec<HostSet> = self
             .clients
             .iter()
-            .map(|(_, nodes)| nodes.intersection(healthy))
+            .map(|(_, nodes)| nodes.intersection(healthy).difference(self.replaced))
             .collect();
         // Try the clients that reach the most nodes first.
         sort_by_key(&mut reachable_sets, |nodes| std::cmp::Reverse(nodes.len()));
@@ -517,7 +483,8 @@ impl Connectivity {
         }
     }
 
-    fn clients_that_reach(&self, nodes: HostSet) -> HostSet {
+    /// Returns the client hosts that can reach all of `nodes`, and every leader.
+    pub(super) fn clients_that_reach(&self, nodes: HostSet) -> HostSet {
         let clients = self
             .clients
             .iter()
@@ -550,8 +517,9 @@ impl Connectivity {
 mod tests {
     use super::*;
     use crate::RunPlan;
+    use crate::verdict::membership_history::MembershipHistory;
     use schism_scenario::Scenario;
-    use schism_trace::{Event, KeyScope, Role};
+    use schism_trace::{Event, EventKind, KeyScope, Role};
     use std::ops::Range;
 
     /// A summary of a connected majority.
@@ -589,8 +557,7 @@ faults = [{faults}]"#
         );
         let spec = simulation_spec(&text);
 
-        let slack = Duration::from_millis(25);
-        let all = find_connected_majorities(&spec, &trace_with(event), Duration::from_millis(min_ms), slack).unwrap();
+        let all = search(&spec, &trace_with(event), Duration::from_millis(min_ms)).unwrap();
         all.iter()
             .map(|majority| Found {
                 span_ms: majority.from.as_millis()..majority.until.as_millis(),
@@ -598,6 +565,22 @@ faults = [{faults}]"#
                 client_hosts: majority.clients.len(),
             })
             .collect()
+    }
+
+    /// Searches a run without membership requests, in which 25 ms are negligible and clocks may drift by 10 %.
+    fn search(
+        spec: &SimulationSpec,
+        trace: &Trace,
+        min_duration: Duration,
+    ) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
+        let search = MajoritySearch {
+            spec,
+            trace,
+            membership: &MembershipHistory::new(spec, trace, &[]).periods(),
+            slack: Duration::from_millis(25),
+            max_drift_ppm: 100_000,
+        };
+        search.find_majorities(min_duration)
     }
 
     fn simulation_spec(scenario: &str) -> SimulationSpec {
@@ -676,7 +659,7 @@ faults = [{faults}]"#
         let within = [
             r#"fault = "pause", target = "n2""#,
             r#"fault = "crash_process", target = "n2", process = "agent""#,
-            r#"fault = "clock", target = "n2", drift_ppm = -1001"#,
+            r#"fault = "clock", target = "n2", drift_ppm = -100001"#,
             r#"fault = "clock", target = "n2", offset_ms = -26"#,
             r#"fault = "one_way", from = ["n1"], to = ["n2"]"#,
             r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 26"#,
@@ -705,7 +688,7 @@ faults = [{faults}]"#
     fn negligible_faults_do_not_end_a_majority() {
         let negligible = [
             r#"fault = "slow_disk", target = "n2", extra_ms = 25"#,
-            r#"fault = "clock", target = "n2", drift_ppm = 10, offset_ms = 5"#,
+            r#"fault = "clock", target = "n2", drift_ppm = -100000, offset_ms = 5"#,
             r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 25"#,
             r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm = 5, duplicate_ppm = 5, jitter_ms = 1"#,
         ];
@@ -735,22 +718,6 @@ faults = [{faults}]"#
         assert_eq!(both[0].nodes, "n3, n4, n5");
         assert_eq!(both[1].span_ms, 7000..17_000);
         assert_eq!(both[1].nodes, "n1, n4, n5");
-    }
-
-    #[test]
-    fn majority_must_cover_every_requested_voter_set() {
-        let with = |voters: &str, event| {
-            let members = format!(r#"{{ at_ms = 1000, for_ms = 500, fault = "membership", voters = [{voters}] }}"#);
-            majorities_after(event, &format!("{members}, {PARTITION}"), 5000).len()
-        };
-
-        assert_eq!(with(r#""n1", "n2", "n4""#, None), 1);
-        assert_eq!(with(r#""n3", "n4", "n5""#, None), 0);
-
-        // Commands may have removed n3 but not yet n5.
-        let command = Some((1, EventKind::CommandStart));
-        assert_eq!(with(r#""n1", "n2", "n4""#, command), 0);
-        assert_eq!(with(r#""n1", "n2", "n3""#, command), 1);
     }
 
     #[test]
@@ -813,9 +780,7 @@ faults = [{faults}]"#
     #[test]
     fn search_reports_reaching_its_limit() {
         let min_duration = Duration::from_secs(1);
-        let slack = Duration::ZERO;
-        let search =
-            |nodes| find_connected_majorities(&spec_with_cut_triples(nodes), &Trace::default(), min_duration, slack);
+        let search = |nodes| search(&spec_with_cut_triples(nodes), &Trace::default(), min_duration);
 
         assert!(search(9).is_ok());
         assert!(search(45).is_err());

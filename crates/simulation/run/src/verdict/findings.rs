@@ -4,10 +4,11 @@ use super::warm_up_trial::Exchanges;
 use schism_checks::history::History;
 use schism_checks::linearizability::{Witness, WitnessReason};
 use schism_checks::{AnyFinding, Finding, Seconds};
+use schism_faults::effect::Members;
 use schism_sim::executor::process_table::{NodeExit, NodePanic, PanicOrigin};
 use schism_sim::host::program_output::wording;
-use schism_trace::HostId;
 use schism_trace::time::DurationExt;
+use schism_trace::{HostId, HostSet};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
@@ -132,6 +133,50 @@ pub(super) struct UnservingNode {
 impl Finding for UnservingNode {
     fn symptom(&self) -> String {
         "a node does not serve".to_owned()
+    }
+}
+
+/// A change of members that is not confirmed in time.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "the change to {} was not completed for {unconfirmed} within {:.1} s after the faults, although the leader reached \
+     those nodes and a majority of the new voters",
+    describe_members(*.requested),
+    .recovery.decimal_secs()
+)]
+pub(super) struct UnfinishedChange {
+    pub requested: Members,
+    pub unconfirmed: HostSet,
+    pub recovery: Duration,
+}
+
+impl Finding for UnfinishedChange {
+    fn symptom(&self) -> String {
+        "a change of members does not complete".to_owned()
+    }
+}
+
+/// A committed configuration that contradicts what the administrator was told.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "at {time}, the cluster had {}, although it had confirmed {} at {confirmed_at}, and nothing had been requested since",
+    describe_members(*.committed),
+    describe_members(*.confirmed)
+)]
+pub(super) struct UnrequestedMembers {
+    pub confirmed: Members,
+    pub confirmed_at: Seconds,
+    pub committed: Members,
+    pub time: Seconds,
+}
+
+impl Finding for UnrequestedMembers {}
+
+fn describe_members(Members { voters, learners }: Members) -> String {
+    if learners.is_empty() {
+        format!("the voters [{voters}]")
+    } else {
+        format!("the voters [{voters}] with the learners [{learners}]")
     }
 }
 

@@ -8,6 +8,7 @@
 //! * `node_events`: the starts and disk errors of a node, and the faults that target it.
 //! * `findings`: the wording of the violations that this crate detects.
 //! * `data_loss`: the nodes whose disks were damaged or wiped, and whether a quorum remains.
+//! * `membership_history`: the voters of which a majority is needed at each time.
 //! * `connected_majorities`: the majorities that stayed connected despite faults.
 //! * `second_leaders`: what two simultaneous leaders did with the clients' writes.
 //! * [`inconclusive`]: the requirements that a run did not meet.
@@ -20,6 +21,7 @@ mod data_loss;
 pub(crate) mod exit_causes;
 mod findings;
 pub mod inconclusive;
+mod membership_history;
 mod node_events;
 pub(crate) mod outcome;
 pub(crate) mod process_failures;

@@ -29,6 +29,8 @@ const RECORD_EVENTS: &str = "see docs/reference/checks.md#evidence";
 pub(super) struct RecoveryEvidence {
     /// The number of clients that were served after the faults, or the reason why they did not have to be.
     pub served_clients: Result<usize, &'static str>,
+    /// The number of nodes that had to converge.
+    pub replicas: usize,
     /// The number of membership changes after which the cluster had to be stable.
     pub settled_changes: usize,
     /// The number of connected majorities that lasted long enough to be checked.
@@ -423,7 +425,11 @@ impl TableBuilder<'_> {
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
         } else if !plan.spec.schedule.all_faults_end() {
-            self.not_applicable(&[Convergence], "a fault never ends");
+            if properties.exposes_state && recovery.replicas > 1 {
+                self.require(&[Convergence], recovery.replicas, "replica");
+            } else {
+                self.not_applicable(&[Convergence], "a fault never ends");
+            }
         } else if !properties.exposes_state && !recovery.conforms_to_model {
             self.not_observable(Convergence, "only a valid history shows that the replicas agree");
         } else if is_agreement_visible {

@@ -1,9 +1,10 @@
 //! Runs the checks of availability during the faults, and of recovery after them.
 
-use super::connected_majorities::{self, SearchLimitReached};
+use super::connected_majorities::{self, MajoritySearch, SearchLimitReached};
 use super::data_loss::DataLoss;
-use super::findings::{ExplainedOutage, UnservingNode};
+use super::findings::{ExplainedOutage, UnfinishedChange, UnservingNode};
 use super::inconclusive::CheckInput;
+use super::membership_history::MembershipHistory;
 use super::outcome::LivenessResult;
 use super::process_failures::{self, node_violation};
 use super::promised_properties::RecoveryEvidence;
@@ -11,13 +12,14 @@ use crate::plan::RunPlan;
 use crate::systems::PromisedAvailability;
 use schism_checks::follower_catch_up::{self, CatchUpParams};
 use schism_checks::history::History;
+use schism_checks::leader_tenures::tenures;
 use schism_checks::liveness_after_faults::{self, LivenessParams, LivenessReport, RecoveryScope};
 use schism_checks::majority_availability::{self, ConnectedMajority, ConnectedMajorityParams};
 use schism_checks::raft::reconfiguration::{self, ReconfigurationParams};
 use schism_checks::{Certificate, CheckName, Violation};
 use schism_faults::kinds::FaultKind;
 use schism_trace::time::{DurationExt, ScenarioTime};
-use schism_trace::{EventKind, HostId};
+use schism_trace::{EventKind, HostId, HostSet};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -39,6 +41,7 @@ impl RecoveryResults {
     pub(super) fn for_early_end() -> RecoveryResults {
         let evidence = RecoveryEvidence {
             served_clients: Err("the run ended early"),
+            replicas: 0,
             settled_changes: 0,
             majorities: 0,
             has_idle_period: false,
@@ -61,6 +64,28 @@ struct LivenessFindings {
     recovered_after: Option<Duration>,
 }
 
+/// The clients and nodes that are able to recover after the faults.
+#[derive(Default)]
+struct Survivors {
+    /// The clients that reach a connected majority under a fault that never ends. `None` if all faults end, if no such
+    /// majority remains, or if the system does not promise to serve them.
+    majority_clients: Option<Vec<u32>>,
+    /// The healthy nodes that reach the last leader.
+    nodes: HostSet,
+    /// Whether the admin client reaches those nodes.
+    has_administrator: bool,
+}
+
+/// What must hold after the faults, if the cluster must recover at all.
+struct RequiredRecovery {
+    /// See [`Survivors::majority_clients`].
+    majority_clients: Option<Vec<u32>>,
+    /// The nodes that must converge.
+    replicas: HostSet,
+    /// The change of members that should have completed, but has not.
+    unfinished_change: Option<UnfinishedChange>,
+}
+
 impl CheckInput<'_> {
     /// Checks the availability during the faults and the recovery after them, and adds to `violations`. `linearizable` is
     /// the result of checking the history.
@@ -69,22 +94,36 @@ impl CheckInput<'_> {
         linearizable: Option<bool>,
         violations: &mut Vec<Violation>,
     ) -> RecoveryResults {
-        let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
+        let membership = MembershipHistory::new(&self.plan.spec, &self.output.trace, &self.clients.membership_attempts);
+        violations.extend(membership.check_confirmations());
+
+        let periods = membership.periods();
+        let last_period = periods.last().expect("a period starts at time 0");
+        let loss = DataLoss::new(self.output, last_period, self.clients.replaced_nodes);
         let has_idle_period = self.check_catch_up(&loss, violations);
 
-        let search_during_faults = self.check_connected_majority(violations);
-        let search_at_end = self.final_majority_clients();
+        let search = MajoritySearch {
+            spec: &self.plan.spec,
+            trace: &self.output.trace,
+            membership: &periods,
+            slack: self.negligible_delay(),
+            max_drift_ppm: self.target.cluster.assumptions().max_drift_ppm,
+        };
+        let search_during_faults = self.check_connected_majority(&search, violations);
+        let search_at_end = self.find_survivors(&search, &loss);
         let is_majority_checked = search_during_faults.is_ok() && search_at_end.is_ok();
 
         // A search that has reached its limit counts as having found no majority.
         let majority_count = search_during_faults.unwrap_or(0);
-        let majority_clients = search_at_end.unwrap_or(None);
+        let survivors = search_at_end.unwrap_or_default();
 
-        let liveness = self.check_liveness(majority_clients, &loss, violations);
+        let recovery = self.required_recovery(survivors, &membership);
+        let liveness = self.check_liveness(&recovery, &loss, violations);
         let settled_changes = self.check_reconfiguration(violations);
 
         let evidence = RecoveryEvidence {
             served_clients: liveness.served_clients,
+            replicas: recovery.replicas.len(),
             settled_changes,
             majorities: majority_count,
             has_idle_period,
@@ -168,21 +207,39 @@ impl CheckInput<'_> {
     pub(super) fn majority_limit(&self) -> Duration {
         let election_timeout = self.properties.election_timeout;
         let rounded_timeout = election_timeout.map(|timeout| Duration::from_millis(timeout.whole_millis()));
-        self.spec.settings.majority_limit(rounded_timeout)
+        self.spec
+            .settings
+            .majority_limit(rounded_timeout)
+            .div_f64(self.slowest_clock_rate())
+    }
+
+    /// Returns the lowest rate of a clock in this run that the system tolerates. Such a clock stretches every timeout.
+    fn slowest_clock_rate(&self) -> f64 {
+        let max_drift_ppm = self.target.cluster.assumptions().max_drift_ppm;
+        let slowdowns = self.plan.faults().iter().filter_map(|fault| match &fault.kind {
+            FaultKind::Clock(clock) if clock.drift_ppm < 0 => Some(clock.drift_ppm.unsigned_abs()),
+            _ => None,
+        });
+
+        let slowdown_ppm = slowdowns.max().unwrap_or(0).min(max_drift_ppm);
+        1.0 - slowdown_ppm as f64 / 1e6
     }
 
     /// Checks that a connected majority makes progress, and returns the number of such majorities.
-    fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
+    fn check_connected_majority(
+        &self,
+        search: &MajoritySearch<'_>,
+        violations: &mut Vec<Violation>,
+    ) -> Result<usize, SearchLimitReached> {
         if self.properties.availability != PromisedAvailability::WithMajority {
             return Ok(0);
         }
 
         let limit = self.majority_limit();
-        let slack = self.negligible_delay();
         let trace = &self.output.trace;
 
         // A majority must make progress within `limit`, so it counts only if it lasts longer once its nodes are ready.
-        let mut majorities = connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit, slack)?;
+        let mut majorities = search.find_majorities(limit)?;
         for majority in &mut majorities {
             majority.from = self.ready_time(majority);
         }
@@ -239,19 +296,68 @@ impl CheckInput<'_> {
         Some("every node counts as a member, so list any gateway in `stateless_nodes` in the system file".to_owned())
     }
 
-    /// Returns the clients that must be served under a fault that never ends, or `None` if there is no such fault, the
-    /// system does not promise this, or no connected majority remains.
-    fn final_majority_clients(&self) -> Result<Option<Vec<u32>>, SearchLimitReached> {
+    /// Returns the clients and nodes that the faults have left able to recover.
+    fn find_survivors(&self, search: &MajoritySearch<'_>, loss: &DataLoss) -> Result<Survivors, SearchLimitReached> {
         let spec = &self.plan.spec;
-        if spec.schedule.all_faults_end() || self.properties.availability == PromisedAvailability::AfterFaults {
-            return Ok(None);
+        if spec.schedule.all_faults_end() {
+            return Ok(Survivors {
+                majority_clients: None,
+                nodes: spec.topology.all_nodes().difference(loss.stopped),
+                has_administrator: true,
+            });
+        }
+        if self.properties.availability == PromisedAvailability::AfterFaults {
+            return Ok(Survivors::default());
         }
 
-        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay())?;
-        let Some(hosts) = hosts else { return Ok(None) };
-
+        let connectivity = search.final_connectivity().expect("a fault never ends");
+        let Some(hosts) = connectivity.majority_clients()? else {
+            return Ok(Survivors::default());
+        };
         let clients = (0..).zip(self.client_hosts()).filter(|(_, host)| hosts.contains(*host));
-        Ok(Some(clients.map(|(client, _)| client).collect()))
+
+        // A late vote can make a node the leader of an earlier term.
+        let tenures = tenures(&self.output.trace).into_iter();
+        let last_tenure = tenures.max_by_key(|tenure| (tenure.term, tenure.from));
+        let nodes = last_tenure.map_or(HostSet::EMPTY, |tenure| connectivity.peers(tenure.node));
+        let administrator = spec.topology.client_hosts().next();
+
+        Ok(Survivors {
+            majority_clients: Some(clients.map(|(client, _)| client).collect()),
+            nodes,
+            has_administrator: administrator
+                .is_some_and(|(_, host)| connectivity.clients_that_reach(nodes).contains(host)),
+        })
+    }
+
+    /// Returns what the `survivors` must achieve. The last requested change must complete for all of them if they are a
+    /// majority of its voters, and the members among them must converge.
+    fn required_recovery(&self, survivors: Survivors, membership: &MembershipHistory<'_>) -> RequiredRecovery {
+        let requested = membership.requested_members();
+        let can_complete = survivors.has_administrator && survivors.nodes.is_majority_of(requested.voters);
+
+        let mut replicas = survivors.nodes.intersection(requested.nodes());
+        let mut unfinished_change = None;
+        let unconfirmed = self.clients.unconfirmed_nodes.intersection(survivors.nodes);
+
+        if !can_complete {
+            // Only a node that is a member, and was one before the request, is sure to receive the log.
+            let members = membership.final_nodes().unwrap_or(HostSet::EMPTY);
+            replicas = replicas.intersection(members).difference(self.clients.replaced_nodes);
+        } else if !unconfirmed.is_empty() && self.properties.exposes_state {
+            // With other systems, the run does not wait for the change, and is inconclusive if a node stays absent.
+            unfinished_change = Some(UnfinishedChange {
+                requested,
+                unconfirmed,
+                recovery: self.plan.load.recovery,
+            });
+        }
+
+        RequiredRecovery {
+            majority_clients: survivors.majority_clients,
+            replicas,
+            unfinished_change,
+        }
     }
 
     /// Returns whether the scenario expects the system to recover, if it says.
@@ -260,10 +366,10 @@ impl CheckInput<'_> {
     }
 
     /// Checks that the clients are served after the faults, and that each node takes part again. Under a fault that never
-    /// ends, only the `majority_clients` count.
+    /// ends, only the clients of a connected majority count.
     fn check_liveness(
         &self,
-        majority_clients: Option<Vec<u32>>,
+        recovery: &RequiredRecovery,
         loss: &DataLoss,
         violations: &mut Vec<Violation>,
     ) -> LivenessFindings {
@@ -271,13 +377,16 @@ impl CheckInput<'_> {
         let selected_clients = if self.expected_liveness().is_some() {
             None
         } else {
-            majority_clients.as_deref()
+            recovery.majority_clients.as_deref()
         };
-        let params = self.liveness_params(selected_clients, loss);
+        let params = self.liveness_params(selected_clients, recovery.replicas, loss);
         let history = self.history_of(selected_clients);
         let report = liveness_after_faults::check(&history, &self.output.trace, &params);
 
-        let node_failure = self.find_node_failure(&report, &params, loss);
+        let unfinished_change = recovery.unfinished_change.filter(|_| report.recovered.is_some());
+        let node_failure = self
+            .find_node_failure(&report, &params, loss)
+            .or_else(|| Some(unfinished_change_violation(unfinished_change?, &params)));
         let is_live = report.live && node_failure.is_none();
         if params.required
             && let Some(violation) = node_failure
@@ -321,7 +430,7 @@ impl CheckInput<'_> {
         }
     }
 
-    fn liveness_params(&self, majority_clients: Option<&[u32]>, loss: &DataLoss) -> LivenessParams {
+    fn liveness_params(&self, majority_clients: Option<&[u32]>, replicas: HostSet, loss: &DataLoss) -> LivenessParams {
         let RunPlan { spec, load } = self.plan;
         let heals_completely = spec.schedule.all_faults_end() && loss.has_intact_quorum;
         let can_recover = heals_completely || majority_clients.is_some();
@@ -337,7 +446,7 @@ impl CheckInput<'_> {
             clients: majority_clients.map_or(load.client_count(), |clients| clients.len() as u32),
             required: self.expected_liveness().unwrap_or(can_recover),
             scope,
-            excused: loss.stopped,
+            replicas,
         }
     }
 
@@ -394,5 +503,18 @@ impl CheckInput<'_> {
         } else {
             "a fault that never ends leaves no connected majority"
         }
+    }
+}
+
+fn unfinished_change_violation(change: UnfinishedChange, params: &LivenessParams) -> Violation {
+    let certificate = Certificate {
+        finding: change.into(),
+        nodes: change.unconfirmed.iter().collect(),
+        at: Some(params.last_fault_end + params.limit),
+        ..Certificate::default()
+    };
+    Violation {
+        check: CheckName::Liveness,
+        certificate,
     }
 }

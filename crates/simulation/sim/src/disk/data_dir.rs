@@ -49,7 +49,7 @@ mod absent {
 
         pub(crate) fn detach(&self) {}
 
-        pub(crate) fn damage(&self, _pattern: &str, _random: u64, _truncates: bool) -> bool {
+        pub(crate) fn damage(&self, _pattern: &str, _random: u64, _damage: schism_disk::faults::Damage) -> bool {
             false
         }
 

@@ -8,6 +8,9 @@
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
 //!
+//! After a **failed sync**, the unsynced pages stay readable until the power fails, but no later sync writes them
+//! unless they are changed again. See [`SimFile::fail_sync`](Content::fail_sync).
+//!
 //! The device is sparse, like a file that `ftruncate` has extended. On a **full disk**, it cannot grow, and a write to a
 //! page that was never written also fails.
 //!
@@ -83,6 +86,12 @@ impl DiskInner {
         self.last_failure = None;
         self.counter.reset_write_position();
     }
+
+    /// Marks the unsynced pages as clean without writing them.
+    fn fail_sync(&mut self) {
+        let now = DiskTime::of_operation(self.counter.operation_count());
+        self.content.fail_sync(CrashModel::Ext4, now);
+    }
 }
 
 impl Disk {
@@ -130,12 +139,12 @@ impl Disk {
     /// Returns the number of writes and syncs so far, provided that all writes are durable.
     pub(crate) fn operations_if_synced(&self) -> Option<u64> {
         let state = lock(&self.state);
-        let is_durable = !state.is_off && !state.has_lost_sync && state.content.unsynced_count() == 0;
+        let is_durable = !state.is_off && !state.has_lost_sync && state.content.is_durable();
         is_durable.then_some(state.counter.operation_count())
     }
 
     pub(crate) fn has_unsynced_writes(&self) -> bool {
-        lock(&self.state).content.unsynced_count() > 0 || self.data_dir.is_dirty()
+        !lock(&self.state).content.is_durable() || self.data_dir.is_dirty()
     }
 
     pub(crate) fn wipe_count(&self) -> u32 {
@@ -232,17 +241,19 @@ impl Disk {
 
     /// Applies `corrupt_file` faults.
     fn damage(&self, faults: Vec<(FaultSubject, CorruptFile)>) {
-        for (index, (fault, CorruptFile { file, truncate, .. })) in (0..).zip(faults) {
+        for (index, (fault, corruption)) in (0..).zip(faults) {
+            let damage = corruption.damage();
+            let file = corruption.file;
             let now = self.context.recorder().now();
             let random = rng::hash(
                 self.context.seed(),
                 &[DAMAGE_SALT, self.host.0.into(), now.as_nanos(), index],
             );
 
-            let mut is_damaged = self.data_dir.damage(&file, random, truncate);
+            let mut is_damaged = self.data_dir.damage(&file, random, damage);
             // The block device has no name, so only a fault that names no file can damage it.
             if !is_damaged && file.is_empty() {
-                is_damaged = lock(&self.state).content.damage(random, truncate);
+                is_damaged = lock(&self.state).content.damage(random, damage);
             }
 
             if !is_damaged {
@@ -335,9 +346,14 @@ impl std::fmt::Debug for DiskFile {
 }
 
 impl DiskFile {
+    /// Returns `true` if the process that opened this handle still runs.
+    fn is_valid(&self) -> bool {
+        lock(&self.disk.state).process == self.process && !self.disk.processes.is_halted(self.disk.host)
+    }
+
     /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
     fn check_usable(&self) -> io::Result<DiskState> {
-        if lock(&self.disk.state).process != self.process || self.disk.processes.is_halted(self.disk.host) {
+        if !self.is_valid() {
             return Err(io::Error::other("simulated process crash"));
         }
 
@@ -346,6 +362,14 @@ impl DiskFile {
             self.disk.report_error(StorageFailure::DiskFailed);
             return Err(io::Error::other("simulated disk failure"));
         }
+        Ok(faults)
+    }
+
+    /// Counts a sync. Returns the active disk faults, or an error if the sync fails.
+    fn start_sync(&self) -> io::Result<DiskState> {
+        let faults = self.check_usable()?;
+        let outcome = self.disk.record_operation(&faults, None);
+        self.disk.apply_outcome(outcome, &faults)?;
         Ok(faults)
     }
 
@@ -416,9 +440,12 @@ impl BlockDevice for DiskFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let faults = self.check_usable()?;
-        let outcome = self.disk.record_operation(&faults, None);
-        self.disk.apply_outcome(outcome, &faults)?;
+        let started = self.start_sync();
+        // The call of a process that has ended does not reach the disk, whose pages may belong to its successor.
+        if started.is_err() && self.is_valid() {
+            lock(&self.disk.state).fail_sync();
+        }
+        let faults = started?;
 
         let mut state = lock(&self.disk.state);
         let writes = state.content.unsynced_count() as u32;

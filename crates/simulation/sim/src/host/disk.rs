@@ -76,7 +76,8 @@ impl Host {
 
     /// Returns the number of writes and syncs so far, provided that all writes are durable.
     ///
-    /// Returns `None` if a write is unsynced or [`Host::durable_disk_copy`] would return `None`.
+    /// Returns `None` if a write is unsynced, a failed sync has left a page unwritten, or
+    /// [`Host::durable_disk_copy`] would return `None`.
     pub fn disk_operations_if_synced(&self) -> Option<u64> {
         self.inner.disk.operations_if_synced()
     }

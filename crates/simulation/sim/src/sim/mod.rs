@@ -10,7 +10,8 @@
 //! * `owned_runtime`: the tokio runtime of that executor and of `fast_simulator`.
 //! * `process_control` and `simulation_error`: the interface and the errors that the three executors share.
 //! * `trigger_watcher`: fires event-triggered faults.
-//! * `pattern_runner`, `pattern_steps`, `phase_steps` and `pattern_context`: run fault patterns and enumerated schedules.
+//! * `pattern_runner`, `pattern_steps`, `phase_steps`, `step_list` and `pattern_context`: run fault patterns,
+//!   enumerated schedules and the steps of property tests.
 //! * `fault_injector`: applies each transition of the fault schedule.
 //! * `hang_detection`: a step counter for detecting hangs from another thread.
 
@@ -28,6 +29,7 @@ mod run_controller;
 mod sim_output;
 mod simulation_error;
 pub mod simulation_spec;
+mod step_list;
 mod trigger_watcher;
 mod turmoil_simulator;
 pub mod workload;

@@ -56,9 +56,16 @@ pub(super) struct PatternContext {
 #[must_use = "the fault ends when the guard is dropped"]
 pub(super) struct FaultGuard<'a> {
     context: &'a PatternContext,
-    /// `None` if the fault was skipped.
+    /// `None` if the fault was skipped, or never ends.
     fault: Option<u32>,
     start: ScenarioTime,
+}
+
+impl FaultGuard<'_> {
+    /// Lets the fault last until the end of the run.
+    pub(super) fn never_end(mut self) {
+        self.fault = None;
+    }
 }
 
 impl Drop for FaultGuard<'_> {

@@ -2,7 +2,7 @@
 
 use super::pattern_context::{PatternContext, RESOLUTION};
 use super::simulation_spec::SimulationSpec;
-use super::{pattern_steps, phase_steps};
+use super::{pattern_steps, phase_steps, step_list};
 use crate::host::sim_state::SimState;
 use schism_faults::sampler::FaultParameterSampler;
 use schism_faults::timeline::FaultTransition;
@@ -77,7 +77,7 @@ impl PatternRunner {
 }
 
 /// Runs the patterns in repeated shuffles, so that all occur about equally often. A schedule without patterns runs its
-/// phases instead.
+/// steps or its phases instead.
 async fn run_patterns(context: Rc<PatternContext>) {
     let ranges = &context.schedule.ranges;
     let seed = context.sim_state.seed();
@@ -85,6 +85,9 @@ async fn run_patterns(context: Rc<PatternContext>) {
     let mut patterns = context.schedule.patterns.clone();
 
     context.sleep(context.schedule.start().since_start()).await;
+    if !context.schedule.steps.is_empty() {
+        return Box::pin(step_list::run(&context)).await;
+    }
     if patterns.is_empty() {
         return phase_steps::run(&context).await;
     }

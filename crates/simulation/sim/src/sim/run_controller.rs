@@ -97,7 +97,7 @@ impl RunController {
     fn has_ended(&self, now: ScenarioTime) -> bool {
         if now >= self.quiet_from {
             let has_timed_out = now >= self.quiet_from + self.workload.drain_timeout();
-            if has_timed_out || self.workload.is_done(now) {
+            if has_timed_out || self.workload.is_done(now, &self.sim_state) {
                 return true;
             }
         }

@@ -61,7 +61,7 @@ pub trait SimWorkload {
     }
 
     /// Returns `true` if the simulation may end. Polled during the quiet period.
-    fn is_done(&self, _now: ScenarioTime) -> bool {
+    fn is_done(&self, _now: ScenarioTime, _sim_state: &SimState) -> bool {
         true
     }
 

@@ -147,8 +147,9 @@ impl RaftRsDriver {
     /// Starts an election or a leadership transfer.
     pub(crate) fn apply_election_fault(&mut self, fault: ElectionFault) {
         match fault {
-            ElectionFault::Timeout if self.replica.is_joining() => {}
-            // raft-rs ignores the request if the node is leader or cannot campaign.
+            // Unlike its timer, raft-rs's `campaign` does not check that the node is a voter.
+            ElectionFault::Timeout if self.replica.is_joining() || !self.replica.raw.raft.promotable() => {}
+            // raft-rs ignores the request if the node is leader.
             ElectionFault::Timeout => drop(self.replica.raw.campaign()),
             ElectionFault::Transfer(successor) => self.replica.raw.transfer_leader(successor.0.into()),
         }
@@ -190,8 +191,7 @@ impl RaftRsDriver {
 
     /// Handles a request to change the members.
     pub(crate) fn change_members(&mut self, change: MembershipChange, reply_to: ResponseSender) {
-        self.membership_changes
-            .propose(&mut self.replica, change.members, reply_to);
+        self.membership_changes.propose(&mut self.replica, change, reply_to);
     }
 
     /// Persists, sends and applies everything that results from the inputs so far.

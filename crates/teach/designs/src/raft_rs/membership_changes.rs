@@ -7,7 +7,7 @@ use super::replica::Replica;
 use super::trace_recorder::host_id;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
 use schism_faults::effect::Members;
-use schism_run::systems::ReconfigureResult;
+use schism_run::systems::{MembershipChange, ReconfigureResult};
 use schism_trace::postcard_encoding::encode;
 use schism_trace::{HostId, HostSet};
 
@@ -27,25 +27,36 @@ pub(crate) struct MembershipChanges {
 }
 
 impl MembershipChanges {
-    /// Proposes `members` as the new members. An entry is committed even if they are unchanged, because the commit
+    /// Proposes the members of `request`. An entry is committed even if they are unchanged, because the commit
     /// proves that this node is still leader.
-    pub(crate) fn propose(&mut self, replica: &mut Replica, members: Members, reply_to: ResponseSender) {
+    pub(crate) fn propose(&mut self, replica: &mut Replica, request: MembershipChange, reply_to: ResponseSender) {
         if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
             return refuse(reply_to, replica.leader_hint());
         }
 
+        // This number changes with each leader and each proposal, so a late copy of a request cannot undo a later one.
+        let configuration = replica.raw.raft.term << u32::BITS | self.last_id;
+        if request.based_on != configuration {
+            return reply(reply_to, ReconfigureResult::Outdated { configuration });
+        }
+
+        let mut members = request.members;
         let voters = members.voters;
         let mut current_voters: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
         current_voters.sort_unstable();
 
-        // raft-rs does not handle the removal of the leader (see `Replica::apply_membership_change`). Like TiKV, refuse
-        // the change and transfer leadership instead.
-        if !voters.contains(replica.host_id()) {
-            let successor = current_voters.into_iter().find(|node| voters.contains(host_id(*node)));
-            if let Some(successor) = successor {
-                replica.raw.transfer_leader(successor);
+        // raft-rs does not handle the removal of the leader (see `Replica::apply_membership_change`). Like TiKV, transfer
+        // the leadership instead. The leader first adds the new voters, any of which it may need as its successor.
+        let own_host = replica.host_id();
+        if !voters.contains(own_host) {
+            let has_new_voters = voters.iter().any(|node| !current_voters.contains(&node.0.into()));
+            if !has_new_voters {
+                let successor = choose_successor(replica, voters);
+                replica.raw.transfer_leader(successor.0.into());
+                return refuse(reply_to, Some(successor));
             }
-            return refuse(reply_to, successor.map(host_id));
+            members.voters.insert(own_host);
+            members.learners.remove(own_host);
         }
 
         let mut current_members = current_voters;
@@ -60,6 +71,7 @@ impl MembershipChanges {
         };
 
         match replica.raw.propose_conf_change(Vec::new(), change) {
+            Ok(()) if members.voters != voters => refuse(reply_to, Some(own_host)),
             Ok(()) => self.pending.push(PendingChange {
                 id: self.last_id,
                 voters,
@@ -93,6 +105,15 @@ impl MembershipChanges {
             reply(change.reply_to, ReconfigureResult::Unknown);
         }
     }
+}
+
+/// Returns the one of `voters` that has the most entries.
+fn choose_successor(replica: &Replica, voters: HostSet) -> HostId {
+    let progress = |node: &HostId| {
+        let peer = replica.raw.raft.prs().get(node.0.into())?;
+        Some((peer.matched, peer.recent_active))
+    };
+    voters.iter().max_by_key(progress).expect("a request has a voter")
 }
 
 /// Returns the steps that give each of the `target` members its role, and remove the other `current` nodes.

@@ -38,6 +38,7 @@ mod trace_recorder;
 use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
 use node_event_loop::RaftRsNode;
+use schism_faults::kinds::FaultKindId;
 use schism_kv::storage::bootstrap::BootstrapFlag;
 use schism_kv::storage::node_supervisor;
 use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
@@ -45,6 +46,7 @@ use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
 };
+use schism_scenario::FaultAssumptions;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, lock};
 use schism_trace::HostId;
@@ -238,6 +240,13 @@ impl Cluster for RaftRsCluster {
 }
 
 impl SystemUnderTest for RaftRsCluster {
+    /// A node keeps its ID when it gets a new disk, so it must be removed first.
+    fn assumptions(&self) -> FaultAssumptions {
+        let mut assumptions = FaultAssumptions::default();
+        assumptions.excluded_faults = vec![FaultKindId::Wipe];
+        assumptions
+    }
+
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
         Some(client_protocol::send_reconfigure(request))
     }

@@ -433,6 +433,7 @@ impl Replica {
         if raft.leader_id != INVALID_ID && !self.variant.follows_paper() {
             self.recorder.record_leader(raft.term, host_id(raft.leader_id));
         }
+        self.recorder.record_role(raft.state, raft.term);
     }
 
     /// Appends `entries`, replacing any conflicting suffix. Returns the index at which that suffix started.

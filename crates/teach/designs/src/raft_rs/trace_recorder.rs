@@ -82,6 +82,8 @@ impl TraceRecorder {
     /// Records the node's role if the role or term has changed.
     pub(crate) fn record_role(&mut self, state: StateRole, term: u64) {
         let role = match state {
+            // A sole voter wins at once, but cannot act as the leader until its vote is durable.
+            StateRole::Leader if self.vote.term < term => Role::Candidate,
             StateRole::Leader => Role::Leader,
             StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
             StateRole::Follower => Role::Follower,

@@ -44,7 +44,7 @@ impl CommitQuorum {
     }
 
     /// Checks that `winner` is a voter. A node may also campaign for as long as it does not know that its removal is
-    /// committed, so the previous configuration counts too (Raft dissertation, sections 4.2.1 and 4.2.2).
+    /// committed, so until then the previous configuration counts too (Raft dissertation, sections 4.2.1 and 4.2.2).
     pub(super) fn check_winner_is_voter(
         &self,
         event: &Event,
@@ -52,7 +52,9 @@ impl CommitQuorum {
         before: &ClusterState,
     ) -> Option<Violation> {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
-        if self.is_recent_voter(winner.node, active_index, before) {
+        let is_known_committed = before.node(winner.node).commit >= Some(active_index);
+        let unsettled_from = active_index + u64::from(is_known_committed);
+        if self.is_recent_voter(winner.node, unsettled_from, before) {
             return None;
         }
 
@@ -69,8 +71,8 @@ impl CommitQuorum {
         ))
     }
 
-    /// Returns `true` if `node` is a voter in the newest committed configuration before `active_index`, or a later one.
-    fn is_recent_voter(&self, node: HostId, active_index: u64, before: &ClusterState) -> bool {
+    /// Returns `true` if `node` is a voter in the newest committed configuration before `unsettled_from`, or a later one.
+    fn is_recent_voter(&self, node: HostId, unsettled_from: u64, before: &ClusterState) -> bool {
         // Search from the newest index. Several leaders may each have created a configuration at one index.
         for (index, configurations) in self.configurations.iter().rev() {
             let mut voter_sets = configurations.iter().flat_map(|known| &known.voters);
@@ -82,7 +84,7 @@ impl CommitQuorum {
             let is_committed = configurations
                 .iter()
                 .any(|known| Some(known.leader) == committed_creator);
-            if *index < active_index && is_committed {
+            if *index < unsettled_from && is_committed {
                 break;
             }
         }

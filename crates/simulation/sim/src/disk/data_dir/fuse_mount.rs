@@ -16,6 +16,7 @@ use crate::disk::linux_namespaces::MountError;
 use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
+use schism_disk::faults::Damage;
 use schism_disk::faults::DiskFaults;
 use schism_disk::files::file_system::{DiskCounts, SimFileSystem};
 use schism_disk::files::mount::{DiskClient, MountedDisk};
@@ -297,8 +298,8 @@ impl DataDir {
     }
 
     /// Damages a file of a detached directory. Returns `false` if none matches `pattern`.
-    pub(crate) fn damage(&self, pattern: &str, random: u64, truncates: bool) -> bool {
-        self.with_files(|files| files.damage_file(pattern, random, truncates)) == Some(true)
+    pub(crate) fn damage(&self, pattern: &str, random: u64, damage: Damage) -> bool {
+        self.with_files(|files| files.damage_file(pattern, random, damage)) == Some(true)
     }
 
     /// Calls `visit` with the path and the contents of each file. Returns `false` if the directory has never been used.
