@@ -8,6 +8,7 @@ use super::oracle::{Failure, ShrinkOracle, TrialResult};
 use super::{NotReproducedError, ShrinkLimits};
 use crate::{Recording, RunSpec};
 use schism_checks::CheckName;
+use schism_faults::definition::FaultFamily;
 use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -252,16 +253,30 @@ impl<'a> ShrinkSearch<'a> {
         !disturbs_start_up && *candidate != self.best.spec && candidate.validate().is_ok()
     }
 
+    /// Returns `true` if the message faults of `spec` must follow from the rates of its scheduled faults, and not from a list.
+    ///
+    /// The checks of availability judge a link by the schedule. If a list outlasted the fault that caused it, they would
+    /// require service over a link that still loses messages, and a correct system would fail too.
+    pub(super) fn needs_message_rates(&self, spec: &RunSpec) -> bool {
+        let concerns_availability = matches!(self.check, Failure::Check(check) if !check.is_safety());
+        let mut families = spec.faults.iter().map(|fault| fault.kind.descriptor().family);
+        concerns_availability && families.any(|family| family == FaultFamily::Messages)
+    }
+
     /// Makes an already executed candidate the best one.
     fn accept(&mut self, candidate: Candidate) {
         let known = self
             .cache
             .remove(&candidate.cache_key)
             .expect("a candidate should be run before it is accepted");
+        let stays_unlisted = candidate.spec.message_faults.is_none() && self.needs_message_rates(&candidate.spec);
         self.best = match &known.trial.recording {
             Some(recording) => recording.clone(),
             None => Recording::without_result(candidate.spec, &self.best.system),
         };
+        if stays_unlisted {
+            self.best.spec.message_faults = None;
+        }
         self.trial = known.trial;
         self.accepted += 1;
 

@@ -141,6 +141,9 @@ pub fn shrink(
         recorded.system, recorded.spec.settings.name
     );
 
+    if search.needs_message_rates(search.best()) {
+        search.try_ignoring_budget(edited(search.best(), |spec| spec.message_faults = None));
+    }
     reduce_initially(&mut search, &title);
     if search.is_slow() {
         reduce_to_episode(&mut search, check);

@@ -637,6 +637,42 @@ fn with_scheduled_message_loss(base: &RunSpec) -> RunSpec {
 }
 
 #[test]
+fn outage_keeps_the_scheduled_fault_that_loses_its_messages() {
+    const OUTAGE: Failure = Failure::Check(CheckName::Liveness);
+
+    /// Fails if a message is lost, and lists that message in the recording, as a simulation does.
+    struct FailsOnLoss(Vec<MessageFault>);
+
+    impl ShrinkOracle for FailsOnLoss {
+        fn run(&self, candidate: &RunSpec) -> TrialResult {
+            let mut spec = candidate.clone();
+            let drawn = if has_scheduled_loss(&spec) { &self.0[..] } else { &[] };
+            if spec.message_faults.get_or_insert(drawn.to_vec()).is_empty() {
+                return TrialResult::default();
+            }
+
+            TrialResult {
+                failed: vec![FailedCheck::new(OUTAGE, "")],
+                recording: Some(Recording::without_result(spec, "raft")),
+                ..TrialResult::default()
+            }
+        }
+    }
+
+    fn has_scheduled_loss(spec: &RunSpec) -> bool {
+        has_kind(spec, &Messages::all(MessageChaos::NONE).into())
+    }
+
+    let mut recorded = recorded(3);
+    let oracle = FailsOnLoss(recorded.spec.message_faults.take().unwrap());
+    recorded.spec = with_scheduled_message_loss(&recorded.spec);
+
+    let shrunk = shrink(&recorded, OUTAGE, &oracle, &LIMITS).unwrap();
+    assert_eq!(shrunk.after.faults, 1);
+    assert!(has_scheduled_loss(&shrunk.recording.spec));
+}
+
+#[test]
 fn scheduled_message_faults_can_be_removed() {
     let base = two_sites();
     let disturbed = with_scheduled_message_loss(&base);
