@@ -1,11 +1,12 @@
 //! One chronological log of a run: faults, changes of the nodes, their output, the clients' attempts and the violations.
 
-use crate::event_format::describe_event;
+use crate::event_format::{describe_event, describe_event_with};
 use schism_checks::history::Operation;
 use schism_checks::history::text_escaping::escape_control_chars;
 use schism_run::CompletedRun;
 use schism_run::clients::attempt_log::AttemptRecord;
 use schism_run::systems::client_protocol::ClientReply;
+use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
 use serde::Serialize;
@@ -123,12 +124,13 @@ fn add_violating_local_reads(run: &CompletedRun, log: &mut Vec<LogEntry>) {
             .iter()
             .any(|found| found.certificate.event == Some(event.id()))
     };
+    let name_read = |_, key: Option<Key>| format!("get {} (probe)", key.expect("both events of a read have its key"));
     let entry = |event: &Event| LogEntry {
         time: event.time,
         kind: LogKind::Evidence,
         host: Some(event.host),
         source: run.trace.name(event.host).to_owned(),
-        text: describe_event(&run.trace, event),
+        text: describe_event_with(&run.trace, event, &name_read),
     };
 
     let mut local_reads = BTreeMap::new();
