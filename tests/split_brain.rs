@@ -71,8 +71,9 @@ fn dual_primary_split_brains_with_two_nodes_and_one_partition() {
     // change the search.
     let mut runner = TestRunner::new(ProptestConfig {
         cases: 100,
-        rng_seed: RngSeed::Fixed(4),
+        rng_seed: RngSeed::Fixed(5),
         max_shrink_iters: 1000,
+        max_shrink_time: 0,
         failure_persistence: None,
         ..testbed.config()
     });

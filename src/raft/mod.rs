@@ -5,7 +5,6 @@
 //! * [`node`]: node startup and request dispatch.
 //! * [`node_id`]: the ID of a member, which changes with its disk.
 //! * [`client_requests`]: the client protocol.
-//! * `quorum_probe`: silences a leader that has lost its quorum.
 //! * `witness`: a voter that serves no clients.
 //! * [`messages`]: the encoding of the messages between nodes.
 //! * [`state_types`]: openraft's types for the persistent state.
@@ -21,7 +20,6 @@ pub mod log_store;
 pub mod messages;
 pub mod node;
 pub mod node_id;
-mod quorum_probe;
 pub mod runtime;
 pub mod state_machine;
 pub mod state_types;

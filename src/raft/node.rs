@@ -6,7 +6,7 @@ use super::messages::PostcardAdapter;
 use super::state_machine::{KvStateMachine, StateMachineOptions};
 use super::state_types::RaftAppliedState;
 use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command};
-use super::{quorum_probe, witness};
+use super::witness;
 use crate::storage::bootstrap::BootstrapFlag;
 use crate::storage::durability_probe::durability_probe;
 use crate::storage::state_types::{EngineTypes, Incarnation};
@@ -106,7 +106,7 @@ pub(crate) async fn start_node(
 
     let network = HostNetwork::new(host.clone(), PostcardAdapter);
     let raft = start_raft(config, host, incarnation, network.clone(), log, machine).await?;
-    host.spawn(quorum_probe::run(host.clone(), network, raft.clone()));
+    host.spawn(network.probe_quorum(raft.clone()));
 
     let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
     Ok(Rc::new(RaftNode::new(config, host.clone(), raft, service)))

@@ -84,19 +84,45 @@ fn failover_is_not_delayed_by_a_drift_that_has_ended() {
     assert!(failover.contains(&elected.time), "{elected:?}");
 }
 
-/// n1 reaches only n2, without whose vote the other nodes cannot elect a leader.
+/// Returns faults that give the first nodes these drifts for good.
+fn clock_faults(drifts_ppm: &[i64]) -> String {
+    let mut faults = String::new();
+    for (number, drift_ppm) in (1..).zip(drifts_ppm).filter(|(_, drift_ppm)| **drift_ppm != 0) {
+        faults += &format!(r#"{{ fault = "clock", target = "n{number}", drift_ppm = {drift_ppm}, at_ms = 500 }},"#);
+    }
+    faults
+}
+
+/// n1 has no quorum, but its appends reach n2, without whose vote the other nodes cannot elect a leader.
 #[test]
 fn leader_without_a_quorum_releases_its_follower_at_any_tolerated_clock_rates() {
-    for (leader_ppm, follower_ppm) in [(600_000, 0), (0, -600_000), (600_000, -600_000)] {
-        let mut faults = r#"{ fault = "partition", groups = [["n1"], ["n3", "n4"]], at_ms = 3000 },"#.to_owned();
-        for (node, drift_ppm) in [("n1", leader_ppm), ("n2", follower_ppm)] {
-            if drift_ppm != 0 {
-                faults +=
-                    &format!(r#"{{ fault = "clock", target = "{node}", drift_ppm = {drift_ppm}, at_ms = 500 }},"#);
-            }
-        }
+    let cuts = [
+        r#"fault = "partition", groups = [["n1"], ["n3", "n4"]]"#,
+        r#"fault = "one_way", from = ["n2", "n3", "n4"], to = ["n1"]"#,
+        r#"fault = "messages", from = ["n1"], to = ["n3", "n4"], kinds = ["append_entries"], loss_ppm = 1000000"#,
+        r#"fault = "messages", from = [], to = ["n1"], kinds = ["append_entries_reply"], loss_ppm = 1000000"#,
+    ];
 
-        let run = run_expecting(Verdict::Pass, &scenario_with(4, &faults), RAFT);
-        assert_eq!(run.outcome.liveness, LivenessResult::Ok, "{faults}");
+    for cut in cuts {
+        for drifts_ppm in [[0, 0], [600_000, 0], [0, -600_000], [600_000, -600_000]] {
+            let faults = format!("{} {{ {cut}, at_ms = 3000 }}", clock_faults(&drifts_ppm));
+
+            let run = run_expecting(Verdict::Pass, &scenario_with(4, &faults), RAFT);
+            assert_eq!(run.outcome.liveness, LivenessResult::Ok, "{faults}");
+        }
     }
+}
+
+/// n1 waits for n4 for an election timeout by its own clock, which is longer than the administrator's usual timeout.
+#[test]
+fn leader_with_a_slow_clock_completes_a_change_without_a_lagging_member() {
+    let change = r#"{ fault = "membership", voters = ["n1", "n2"], at_ms = 1000, for_ms = 1000 },
+           { fault = "messages", from = ["n4"], to = [], kinds = ["append_entries_reply"], loss_ppm = 1000000, at_ms = 1500 }"#;
+    let mut scenario = scenario_with(4, &(clock_faults(&[-600_000]) + change));
+    scenario.settings.timing.election_max_ms = 1200;
+    // n4 would acknowledge a snapshot, and so catch up.
+    scenario.settings.snapshot_entries = Some(1000);
+
+    let run = run_expecting(Verdict::Pass, &scenario, RAFT);
+    assert_eq!(run.outcome.liveness, LivenessResult::Ok);
 }

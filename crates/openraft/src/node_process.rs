@@ -116,6 +116,7 @@ impl<A: Application> NodeProcess<A> {
         if campaigns {
             raft.trigger().elect(false).await?;
         }
+        host.spawn(network.clone().probe_quorum(raft.clone()));
 
         Ok(NodeProcess {
             run,

@@ -36,9 +36,6 @@ pub fn openraft_config(deployment: &Deployment, defaults: Config) -> Config {
         enable_pre_vote: deployment.pre_vote.or(Some(true)),
         // By default, a restarted leader skips the pre-vote, and so can depose its successor.
         enable_leader_restore: Some(false),
-        // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
-        // node. This is the shortest interval that openraft accepts.
-        quorum_loss_probe_interval: Some(2 * election_max.whole_millis()),
         // Retry an unreachable node at a constant rate. The transport already backs off between connections.
         backoff: Some(format!("{0}us ...{0}us", (heartbeat / 2).as_micros())),
         ..defaults

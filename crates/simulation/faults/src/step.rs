@@ -143,7 +143,8 @@ pub enum Direction {
 pub struct Traffic {
     /// The links.
     pub links: Links,
-    /// The only kind of message that is affected, or `None` for all kinds.
+    /// The only kind of message that is affected, or `None` for all kinds. As in the Raft paper, heartbeats count as appends,
+    /// even in a system that has separate messages for them.
     pub kind: Option<MessageKind>,
     /// The probability that such a message is affected, from 1 to 100.
     pub percent: u32,
@@ -333,10 +334,16 @@ impl StepRoles<'_> {
     }
 
     fn message_faults(&self, traffic: &Traffic, targets: HostSet, chaos: MessageChaos) -> Vec<FaultKind> {
+        let kinds = match traffic.kind {
+            Some(MessageKind::AppendEntries) => vec![MessageKind::AppendEntries, MessageKind::Heartbeat],
+            Some(MessageKind::AppendEntriesReply) => vec![MessageKind::AppendEntriesReply, MessageKind::HeartbeatReply],
+            kind => kind.into_iter().collect(),
+        };
+
         let mut faults = Vec::new();
         for (from, to) in self.directions(&traffic.links, targets) {
             let messages = Messages::between(self.names(from), self.names(to), chaos);
-            faults.push(messages.with_kinds(traffic.kind.into_iter().collect()).into());
+            faults.push(messages.with_kinds(kinds.clone()).into());
         }
         faults
     }
@@ -450,16 +457,22 @@ impl Action {
     /// Returns whether the action lets its targets go on working, but slowly or unreliably.
     pub fn degrades_service(&self) -> bool {
         use Action::*;
-        matches!(
-            self,
-            Loss(_)
-                | Reordering { .. }
-                | Duplication { .. }
-                | Latency { .. }
-                | Clock { .. }
-                | SlowDisk { .. }
-                | CorruptReads { .. }
-        )
+        match self {
+            Loss(_) => !self.cuts_links(),
+            Reordering { .. } | Duplication { .. } | Latency { .. } => true,
+            Clock { .. } | SlowDisk { .. } | CorruptReads { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the action stops all messages on some links, or all those of one kind on which leadership depends.
+    /// A leader whose snapshots are lost still has its heartbeats acknowledged, like one that is slow.
+    pub fn cuts_links(&self) -> bool {
+        match self {
+            Action::Partition(_) | Action::Hold(_) => true,
+            Action::Loss(traffic) => traffic.percent == 100 && traffic.kind != Some(MessageKind::InstallSnapshot),
+            _ => false,
+        }
     }
 
     /// Returns whether the action needs a simulated disk.

@@ -155,7 +155,7 @@ fn clock_bugs_are_detected_by_their_documented_scenario() {
 fn power_loss_scenario_detects_a_snapshot_that_replaces_a_newer_one() {
     let scenario = load("power-loss").unwrap().prefer_fast();
     let bug = Bug::OlderSnapshotKept;
-    let outcome = run_seed(&scenario, bug.system(), 49).outcome;
+    let outcome = run_seed(&scenario, bug.system(), 17).outcome;
     assert!(outcome.violates(CheckName::LogDurability));
     assert!(PAGE.contains(&format!("sweep power-loss --system bug:{bug}")));
 }
@@ -165,7 +165,7 @@ fn correct_store_survives_power_losses_that_expose_storage_bugs() {
     let scenario = load("power-loss").unwrap().prefer_fast();
 
     // These seeds tear a journal record, interrupt a compaction, and install a snapshot while another is being written.
-    for seed in [0, 4, 49] {
+    for seed in [0, 4, 17] {
         assert_eq!(
             run_seed(&scenario, RAFT, seed).outcome.failed_checks(),
             [],
@@ -184,7 +184,7 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
         (Bug::OwnGrantGivenAway, 9, CheckName::LeaseExclusivity),
         (Bug::ReleasedByAnyone, 3, CheckName::LeaseExclusivity),
         (Bug::LateDuplicateApplied, 0, CheckName::SnapshotAgreement),
-        (Bug::SnapshotBehindItsLabel, 6, CheckName::SnapshotAgreement),
+        (Bug::SnapshotBehindItsLabel, 0, CheckName::SnapshotAgreement),
     ] {
         let outcome = run_seed(&scenario, bug.system(), seed).outcome;
         assert_eq!(outcome.failed_checks(), [check], "{bug}");

@@ -3,6 +3,7 @@
 //! Each strategy shrinks towards its first alternative. A list of [`Choices`] is not a strategy yet, because each case
 //! changes its weights.
 
+use crate::cluster::MAX_NODES;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -152,12 +153,7 @@ pub fn links() -> BoxedStrategy<Links> {
 
 /// Generates a share of the messages on some [`links`], either of all kinds or of one.
 pub fn traffic() -> BoxedStrategy<Traffic> {
-    use MessageKind::*;
-
-    let kinds = prop_oneof![
-        3 => Just(None),
-        1 => select(&[AppendEntries, AppendEntriesReply, Vote, VoteReply, InstallSnapshot][..]).prop_map(Some),
-    ];
+    let kinds = prop_oneof![3 => Just(None), 1 => message_kinds().prop_map(Some)];
     let percents = select(&[5, 20, 50, 100][..]);
 
     let traffic = |(mut links, kind, percent, has_clients): (Links, Option<MessageKind>, u32, bool)| {
@@ -168,6 +164,25 @@ pub fn traffic() -> BoxedStrategy<Traffic> {
         Traffic { links, kind, percent }
     };
     (links(), kinds, percents, any::<bool>()).prop_map(traffic).boxed()
+}
+
+/// Generates the loss of all messages of one kind between the targets and all other nodes, or all but one.
+pub(crate) fn total_losses() -> impl Strategy<Value = Action> {
+    let peers = prop_oneof![Just(Peers::OtherNodes), all_peers_but_one()];
+    (peers, message_kinds()).prop_map(|(peers, kind)| {
+        let direction = Direction::Both;
+        Action::Loss(Traffic {
+            links: Links { peers, direction },
+            kind: Some(kind),
+            percent: 100,
+        })
+    })
+}
+
+fn message_kinds() -> impl Strategy<Value = MessageKind> {
+    use MessageKind::*;
+
+    select(&[AppendEntries, AppendEntriesReply, Vote, VoteReply, InstallSnapshot][..])
 }
 
 fn peers() -> BoxedStrategy<Peers> {
@@ -202,6 +217,7 @@ pub(crate) fn targets() -> Choices<Nodes> {
                 .boxed(),
         ),
         (2, vec(nodes(), 2..=3).prop_map(Nodes::Several).boxed()),
+        (1, vec(indices(), 2..MAX_NODES).prop_map(Nodes::Several).boxed()),
         (1, nodes().prop_map(Nodes::AllExcept).boxed()),
         (1, Just(Nodes::All).boxed()),
     ]
@@ -230,9 +246,9 @@ fn partners() -> impl Strategy<Value = Node> {
 }
 
 fn indices() -> impl Strategy<Value = Node> {
-    (0..7u16).prop_map(Node::Index)
+    (0..MAX_NODES as u16).prop_map(Node::Index)
 }
 
 fn followers() -> impl Strategy<Value = Node> {
-    (0..6u16).prop_map(Node::Follower)
+    (0..MAX_NODES as u16 - 1).prop_map(Node::Follower)
 }

@@ -1,7 +1,7 @@
 //! The generated clusters, and the run of a list of steps on one of them.
 
 use crate::scenario_builder::{ScenarioBuilder, Schedule};
-use crate::step_lists::{expected_duration_ms, is_lasting_partition};
+use crate::step_lists::{expected_duration_ms, needs_pre_vote};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -12,7 +12,7 @@ use schism_trace::HostId;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 
-const MAX_NODES: usize = 7;
+pub(crate) const MAX_NODES: usize = 7;
 
 /// The largest number of operations. In a long case, the clients send them less often than their cluster says.
 const MAX_OPERATIONS: u64 = 150;
@@ -29,7 +29,7 @@ pub struct Cluster {
     pub learners: u16,
     /// The rate of each node's clock, from `n1` on. Further nodes have exact clocks.
     pub clocks: Vec<ClockRate>,
-    /// Whether a pre-vote precedes each election. It always does in a case with a lasting partition. Otherwise a node
+    /// Whether a pre-vote precedes each election. It always does in a case whose partitions last. Otherwise a node
     /// that reaches only some others can disrupt elections for as long as that lasts (Howard and Abraham, "Raft does not
     /// Guarantee Liveness in the face of Network Faults", 2020).
     pub pre_vote: bool,
@@ -127,7 +127,7 @@ impl Cluster {
         self.configure_nodes(&mut scenario);
         self.configure_clients(&mut scenario, expected_duration_ms(steps));
         self.configure_learners(&mut scenario);
-        scenario.settings.pre_vote = Some(self.pre_vote || steps.iter().any(is_lasting_partition));
+        scenario.settings.pre_vote = Some(self.pre_vote || needs_pre_vote(steps));
 
         let all_faults_end = self.clocks.is_empty() && steps.iter().all(|step| step.end != End::Never);
         Schedule {

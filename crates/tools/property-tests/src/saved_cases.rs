@@ -70,10 +70,11 @@ impl SavedCases {
     }
 
     pub(crate) fn new(config: &ProptestConfig, focus: Focus) -> SavedCases {
-        let source = config.source_file.filter(|_| config.failure_persistence.is_some());
-        SavedCases {
-            path: source.map(|source| Path::new(source).with_extension(extension(focus))),
-        }
+        let path = match (config.source_file, &config.failure_persistence) {
+            (Some(source), Some(_)) => Some(Path::new(source).with_extension(extension(focus))),
+            _ => None,
+        };
+        SavedCases { path }
     }
 
     /// Returns the path and the text of the file, if it exists. proptest warns about one that cannot be read.
@@ -103,14 +104,12 @@ impl SavedCases {
             return Ok(());
         };
 
+        let tried_comments: Vec<String> = tried.iter().map(|case| case.to_comment()).collect();
         let lines: Vec<&str> = text.lines().collect();
         for (index, line) in lines.iter().enumerate() {
-            let is_replayed = || {
-                tried
-                    .iter()
-                    .any(|case| lines.get(index + 1) == Some(&&*case.to_comment()))
-            };
-            if line.starts_with(SEED_PREFIX) && !is_replayed() {
+            let next_line = lines.get(index + 1).copied().unwrap_or_default();
+            let is_replayed = tried_comments.iter().any(|comment| comment == next_line);
+            if line.starts_with(SEED_PREFIX) && !is_replayed {
                 return Err(Failure::OutdatedCase { file, line: index + 1 });
             }
         }

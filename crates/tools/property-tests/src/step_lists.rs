@@ -1,6 +1,6 @@
 //! The strategy for the steps of a case.
 
-use crate::actions::{Choices, all_peers_but_one, targets};
+use crate::actions::{Choices, all_peers_but_one, targets, total_losses};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -32,8 +32,8 @@ const LAST_STEP_MS: u64 = 450;
 /// Generates a list of steps with the given `actions`. It shrinks towards fewer and shorter steps with the first of them.
 ///
 /// Some lists start with faults of all messages that last throughout the workload. Some end with faults that never end,
-/// which are partitions or of the `actions`. Each case first changes the weights of the actions, targets, starts and ends, so that it has many
-/// steps of a few kinds (Groce, Zhang, Eide, Chen and Regehr, "Swarm Testing", ISSTA 2012).
+/// which cut links or are among the `actions`. Each case first changes the weights of the actions, targets, starts and
+/// ends, so that it has many steps of a few kinds (Groce, Zhang, Eide, Chen and Regehr, "Swarm Testing", ISSTA 2012).
 pub fn steps(actions: Choices<Action>) -> BoxedStrategy<Vec<Step>> {
     let backgrounds = prop_oneof![Just(Vec::new()), vec(Union::new_weighted(actions.clone()), 1..=6)].boxed();
 
@@ -92,23 +92,25 @@ fn start_at_consequence(previous: &Action, follows_end: bool, delay_ms: u64) -> 
 /// Generates steps that never end. They hit the leader, and may leave a majority in which every node is needed, as does
 /// the liveness mode of TigerBeetle's simulator.
 fn endings(starts: BoxedStrategy<Start>, actions: BoxedStrategy<Action>) -> impl Strategy<Value = Vec<Step>> {
-    let cut = |peers| {
+    let partition = |peers| {
         let direction = Direction::Both;
         Action::Partition(Links { peers, direction })
     };
-    let actions = prop_oneof![Just(cut(Peers::OtherNodes)), all_peers_but_one().prop_map(cut), actions];
+    let isolation = partition(Peers::OtherNodes);
+
+    let partial_partitions = all_peers_but_one().prop_map(partition);
+    let actions = prop_oneof![Just(isolation.clone()), partial_partitions, total_losses(), actions];
     let leader_steps = (starts, actions, Just(Nodes::One(Node::Leader)), Just(End::Never)).prop_map(new_step);
 
     (leader_steps, prop::bool::weighted(0.7)).prop_map(move |(leader_step, is_majority_bare)| {
         let mut steps = vec![leader_step];
         if is_majority_bare {
-            let isolation = cut(Peers::OtherNodes);
-            steps.push(new_step((
-                Start::AfterMs(0),
-                isolation,
-                Nodes::SpareFollowers,
-                End::Never,
-            )));
+            steps.push(Step {
+                start: Start::AfterMs(0),
+                action: isolation.clone(),
+                target: Nodes::SpareFollowers,
+                end: End::Never,
+            });
         }
         steps
     })
@@ -270,10 +272,44 @@ fn limit_degradation(steps: Vec<Step>) -> Vec<Step> {
     limited
 }
 
-/// Returns whether `step` cuts links for longer than a connected majority may take to serve again.
-pub(crate) fn is_lasting_partition(step: &Step) -> bool {
-    let is_lasting = matches!(step.end, End::AfterMs(LONG_FAULT_MS) | End::WithWorkload | End::Never);
-    is_lasting && matches!(step.action, Action::Partition(_) | Action::Hold(_))
+/// Returns whether `steps` cut links for so long that a connected majority may need pre-vote to serve in time. That is so
+/// if one cut lasts, or if partial ones add up to more than [`MAX_DEGRADATION_MS`].
+pub(crate) fn needs_pre_vote(steps: &[Step]) -> bool {
+    let mut period = 0..0;
+    let mut partial_cuts_ms = 0;
+
+    for (index, step) in steps.iter().enumerate() {
+        period = expected_period_ms(step, &period);
+        if !step.action.cuts_links() {
+            continue;
+        }
+
+        if matches!(step.end, End::AfterMs(LONG_FAULT_MS) | End::WithWorkload | End::Never) {
+            return true;
+        }
+        if isolates_targets(&step.action) {
+            continue;
+        }
+
+        let end_ms = match (step.end, steps.get(index + 1)) {
+            (End::WithNextStep, Some(next)) => expected_period_ms(next, &period).start,
+            (End::WithNextStep, None) => period.start + LAST_STEP_MS,
+            _ => period.end,
+        };
+        partial_cuts_ms += end_ms - period.start;
+    }
+    partial_cuts_ms > MAX_DEGRADATION_MS
+}
+
+/// Returns whether `action` keeps its targets from reaching any other node, so that they cannot disrupt an election.
+fn isolates_targets(action: &Action) -> bool {
+    match action {
+        Action::Partition(Links { peers, direction }) => {
+            matches!(peers, Peers::OtherNodes | Peers::AllHosts) && *direction != Direction::Incoming
+        }
+        Action::Hold(peers) => matches!(peers, Peers::OtherNodes | Peers::AllHosts),
+        _ => false,
+    }
 }
 
 /// Returns the usual period of `step`, given that of the `previous` one. It is empty if the next step does not wait for it.
@@ -302,4 +338,30 @@ pub(crate) fn expected_duration_ms(steps: &[Step]) -> u64 {
         last_end_ms = last_end_ms.max(period.end);
     }
     (period.start + LAST_STEP_MS).max(last_end_ms + EVENT_WAIT_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns `count` partitions of the leader from `peers`, each of which lasts until the next starts.
+    fn partitions(count: usize, peers: Peers) -> Vec<Step> {
+        let direction = Direction::Both;
+        let step = Step {
+            start: Start::AfterMs(400),
+            action: Action::Partition(Links { peers, direction }),
+            target: Nodes::One(Node::Leader),
+            end: End::WithNextStep,
+        };
+        vec![step; count]
+    }
+
+    #[test]
+    fn partial_partitions_need_pre_vote_once_they_add_up() {
+        let all_but_one = Peers::Only(Nodes::AllExcept(Node::Follower(0)));
+
+        assert!(!needs_pre_vote(&partitions(2, all_but_one.clone())));
+        assert!(needs_pre_vote(&partitions(3, all_but_one)));
+        assert!(!needs_pre_vote(&partitions(3, Peers::OtherNodes)));
+    }
 }

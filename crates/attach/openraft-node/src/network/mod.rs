@@ -3,10 +3,12 @@
 //! * `adapter`: the messages, whose encoding each system chooses.
 //! * `peer_client`: the timeouts and retries of requests.
 //! * `append_pipeline`: pipelined replication.
+//! * `quorum_probe`: silences a leader that has lost its quorum.
 
 mod adapter;
 mod append_pipeline;
 mod peer_client;
+mod quorum_probe;
 
 pub use adapter::{NetworkAdapter, Request, RequestOf, Response};
 pub use append_pipeline::{AppendResults, pipeline};
@@ -18,14 +20,14 @@ use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::{NodeIdOf, NodeOf};
 use openraft::{Raft, RaftNetworkFactory, RaftTypeConfig};
 use peer_client::REFUSAL;
+use quorum_probe::PROBE_REQUEST;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
-use schism_trace::{HostId, MessageKind};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use schism_trace::{HostId, HostSet, MessageKind};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The request for a node's ID, which is the only one without a recipient.
+/// The request for a node's ID. Like a probe, it names no recipient.
 const NODE_ID_REQUEST: &[u8] = &[];
 
 /// The network of one node.
@@ -33,16 +35,15 @@ const NODE_ID_REQUEST: &[u8] = &[];
 pub struct HostNetwork<A> {
     pub(crate) host: Host,
     pub(crate) adapter: A,
-    is_replication_suspended: Arc<AtomicBool>,
+    /// The hosts to which appends and snapshots fail, as if they were unreachable.
+    suspended_peers: Arc<Mutex<HostSet>>,
 }
 
 impl<A: NetworkAdapter> RaftNetworkFactory<A::Config> for HostNetwork<A> {
     type Network = PeerClient<A>;
 
     async fn new_client(&mut self, target: NodeIdOf<A::Config>, _node: &NodeOf<A::Config>) -> PeerClient<A> {
-        let mut client = PeerClient::new(self.host.clone(), self.adapter.clone(), target);
-        client.is_replication_suspended = self.is_replication_suspended.clone();
-        client
+        PeerClient::new(self.clone(), target)
     }
 }
 
@@ -52,19 +53,19 @@ impl<A: NetworkAdapter> HostNetwork<A> {
         HostNetwork {
             host,
             adapter,
-            is_replication_suspended: Arc::default(),
+            suspended_peers: Arc::default(),
         }
     }
 
-    /// While this is set, appends and snapshots fail as if their recipients were unreachable.
-    pub fn set_replication_suspended(&self, is_suspended: bool) {
-        self.is_replication_suspended.store(is_suspended, Ordering::Relaxed);
+    /// Asks the node on `target` for its ID. Returns `None` if there is no response within `timeout`.
+    pub(crate) async fn request_node_id(&self, target: HostId, timeout: Duration) -> Option<NodeIdOf<A::Config>> {
+        self.request_id(target, NODE_ID_REQUEST, timeout).await
     }
 
-    /// Asks the node on `target` for its ID. Returns `None` if there is no response within `timeout`.
-    pub async fn request_node_id(&self, target: HostId, timeout: Duration) -> Option<NodeIdOf<A::Config>> {
+    /// Sends a `request` to which a node responds with its ID, unless it refuses.
+    async fn request_id(&self, target: HostId, request: &[u8], timeout: Duration) -> Option<NodeIdOf<A::Config>> {
         let transport = self.host.transport();
-        let call = transport.call(target, MessageKind::Other, NODE_ID_REQUEST.to_vec(), timeout, None);
+        let call = transport.call(target, MessageKind::Other, request.to_vec(), timeout, None);
         self.adapter.decode_id(&call.await.ok()?)
     }
 
@@ -73,9 +74,12 @@ impl<A: NetworkAdapter> HostNetwork<A> {
     where
         M: RaftStateMachine<A::Config, SnapshotData = A::SnapshotData>,
     {
-        if incoming.payload == NODE_ID_REQUEST {
-            return Some(self.adapter.encode_id(raft.node_id()));
+        match &incoming.payload[..] {
+            PROBE_REQUEST if !self.is_released(raft, incoming.from) => return Some(REFUSAL.to_vec()),
+            PROBE_REQUEST | NODE_ID_REQUEST => return Some(self.adapter.encode_id(raft.node_id())),
+            _ => {}
         }
+
         let Some((recipient, request)) = self.adapter.decode_request(incoming.kind, &incoming.payload).await else {
             return Some(REFUSAL.to_vec());
         };

@@ -1,5 +1,6 @@
 //! The requests to one peer, with their timeouts and retries.
 
+use super::HostNetwork;
 use super::adapter::{NetworkAdapter, Request, RequestOf, Response};
 use super::append_pipeline::{AppendResults, RpcResult, pipeline};
 use crate::SupportedTypeConfig;
@@ -16,8 +17,7 @@ use openraft::type_config::alias::{NodeIdOf, SnapshotOf};
 use openraft::{OptionalSend, RaftNetworkV2};
 use schism_sim::host::{Host, lock};
 use schism_sim::network::rpc_transport::RpcError;
-use schism_trace::{HostId, MessageKind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use schism_trace::{HostId, HostSet, MessageKind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,7 +38,8 @@ pub struct PeerClient<A: NetworkAdapter> {
     target_host: HostId,
     /// The timeout of the next append, or `None` before the first.
     append_timeout: Mutex<Option<Duration>>,
-    pub(super) is_replication_suspended: Arc<AtomicBool>,
+    /// The peers to which the network replicates nothing at present.
+    suspended_peers: Arc<Mutex<HostSet>>,
 }
 
 #[derive(Clone)]
@@ -48,15 +49,15 @@ struct EncodedRequest {
 }
 
 impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> PeerClient<A> {
-    /// Creates a client that sends from `host` to the member `target`.
-    pub fn new(host: Host, adapter: A, target: C::NodeId) -> PeerClient<A> {
+    /// Creates a client that sends on `network` to the member `target`.
+    pub fn new(network: HostNetwork<A>, target: C::NodeId) -> PeerClient<A> {
         PeerClient {
-            target_host: adapter.host(&target),
-            host,
-            adapter,
+            target_host: network.adapter.host(&target),
+            host: network.host,
+            adapter: network.adapter,
             target,
             append_timeout: Mutex::new(None),
-            is_replication_suspended: Arc::default(),
+            suspended_peers: network.suspended_peers,
         }
     }
 
@@ -142,7 +143,7 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> PeerClient<A> {
         }
 
         let is_replication = matches!(request.kind, MessageKind::AppendEntries | MessageKind::InstallSnapshot);
-        if is_replication && self.is_replication_suspended.load(Ordering::Relaxed) {
+        if is_replication && lock(&self.suspended_peers).contains(self.target_host) {
             return Err(RpcError::NotSent);
         }
 

@@ -5,7 +5,7 @@
 //! leader hints, and retries until a node reports success or a different membership is requested.
 
 use super::shared_state::{MemberAbsence, SharedClientState};
-use crate::systems::{MembershipChange, ReconfigureRequest, ReconfigureResult};
+use crate::systems::{MembershipChange, ReconfigureRequest, ReconfigureResult, tolerated_clock_rate};
 use schism_faults::effect::Members;
 use schism_faults::schedule::FaultSubject;
 use schism_sim::host::{Host, SimStateAccess};
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The longest timeout of a request.
+/// The longest timeout of a request to a node that may not be the leader.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// One request of the admin client.
@@ -79,6 +79,16 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
     (three_commits + shared.failover).min(MAX_REQUEST_TIMEOUT)
 }
 
+/// Returns the timeout of a request to a node that has just responded as the `leader`. By its own clock, it may wait for one
+/// election timeout for the new members to respond, and for another for them to catch up.
+fn leader_timeout(host: &Host, shared: &SharedClientState, leader: HostId) -> Duration {
+    let clock = host.sim_state().with_active_faults(|active| active.clock_state(leader));
+    let clock_rate = tolerated_clock_rate(clock.drift_ppm, shared.cluster.assumptions().max_drift_ppm);
+    let waits = 2 * shared.longest_election;
+
+    request_timeout(shared).max(waits.div_f64(clock_rate) + shared.attempt_timeout)
+}
+
 /// Runs the admin client on `host` until the run ends. Initially, all nodes that are not stateless are voters.
 ///
 /// It sends one request at a time, for as long as some node does not have the role that the faults request for it, or has
@@ -87,7 +97,7 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     let member_nodes = host
         .sim_state()
         .with_active_faults(|active| active.topology().member_nodes());
-    let timeout = request_timeout(&shared);
+    let mut has_found_leader = false;
     let mut last_requested = Members::from_voters(member_nodes);
     let mut based_on = 0;
     let mut targets = TargetRotation {
@@ -119,9 +129,15 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             replaced,
             based_on,
         };
+        let node = targets.current();
+        let timeout = if has_found_leader {
+            leader_timeout(&host, &shared, node)
+        } else {
+            request_timeout(&shared)
+        };
         let request = ReconfigureRequest {
             client: &host,
-            node: targets.current(),
+            node,
             change,
             timeout,
         };
@@ -138,11 +154,16 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         last_requested = members;
         record_attempt(&shared, change, host.scenario_time());
 
-        match response.await {
+        let result = response.await;
+        has_found_leader = matches!(result, ReconfigureResult::Outdated { .. });
+
+        match result {
             ReconfigureResult::Done => {
                 record_confirmation(&shared, members, HostSet::EMPTY, host.scenario_time());
                 continue;
             }
+            // A system that rejects its own number must not make this loop spin.
+            ReconfigureResult::Outdated { configuration } if configuration == based_on => {}
             ReconfigureResult::Outdated { configuration } => {
                 based_on = configuration;
                 continue;

@@ -81,6 +81,8 @@ pub(crate) struct SharedClientState {
     pub warm_up: Cell<Duration>,
     /// The time that the system takes to replace its leader, or zero if it is unknown.
     pub failover: Duration,
+    /// See [`ClientLoadConfig::longest_election`].
+    pub longest_election: Duration,
     /// The time at which the final requests last made progress.
     pub last_progress: Cell<ScenarioTime>,
     /// The timeout for a single attempt.
@@ -130,7 +132,7 @@ impl SharedClientState {
             recovery: NodeRecovery::default(),
             load_balancer: load
                 .is_balanced
-                .then(|| LoadBalancer::new(spec.topology.serving_nodes(), load.balancing_interval(&properties))),
+                .then(|| LoadBalancer::new(spec.topology.serving_nodes(), load.longest_election(&properties))),
             absent_nodes: Cell::default(),
             absences: RefCell::default(),
             replaced_nodes: Cell::default(),
@@ -149,6 +151,7 @@ impl SharedClientState {
             recovery_limit: Cell::new(load.recovery),
             warm_up: Cell::default(),
             failover: failover.unwrap_or_default(),
+            longest_election: load.longest_election(&properties),
             last_progress: Cell::new(final_reads_from + load.recovery),
             attempt_timeout: load.attempt_timeout,
             operation_timeout: load.operation_timeout,

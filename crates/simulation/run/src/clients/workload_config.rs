@@ -40,8 +40,9 @@ pub struct ClientLoadConfig {
 }
 
 impl ClientLoadConfig {
-    /// Returns the time without a write after which the load balancer sends one to a node of a system with `properties`.
-    pub(crate) fn balancing_interval(&self, properties: &SystemProperties) -> Duration {
+    /// Returns the longest election timeout or failover of a system with `properties`. The load balancer sends a write to
+    /// each node that has had none for that long.
+    pub(crate) fn longest_election(&self, properties: &SystemProperties) -> Duration {
         self.election_time.max(properties.election_timeout.unwrap_or_default())
     }
 

@@ -152,6 +152,13 @@ pub struct MembershipChange {
     pub based_on: u64,
 }
 
+/// Returns the rate by which to divide a timeout for a clock with `drift_ppm`, in a system that tolerates `max_drift_ppm`.
+/// It is 1 for a fast clock, and never less than the system tolerates.
+pub(crate) fn tolerated_clock_rate(drift_ppm: i64, max_drift_ppm: u64) -> f64 {
+    let slowdown_ppm = drift_ppm.min(0).unsigned_abs().min(max_drift_ppm);
+    1.0 - slowdown_ppm as f64 / 1e6
+}
+
 /// The parameters of one attempt to change the members.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]

@@ -9,7 +9,7 @@ use super::outcome::LivenessResult;
 use super::process_failures::{self, node_violation};
 use super::promised_properties::RecoveryEvidence;
 use crate::plan::RunPlan;
-use crate::systems::PromisedAvailability;
+use crate::systems::{PromisedAvailability, tolerated_clock_rate};
 use schism_checks::follower_catch_up::{self, CatchUpParams};
 use schism_checks::history::History;
 use schism_checks::leader_tenures::tenures;
@@ -216,13 +216,11 @@ impl CheckInput<'_> {
     /// Returns the lowest rate of a clock in this run that the system tolerates. Such a clock stretches every timeout.
     fn slowest_clock_rate(&self) -> f64 {
         let max_drift_ppm = self.target.cluster.assumptions().max_drift_ppm;
-        let slowdowns = self.plan.faults().iter().filter_map(|fault| match &fault.kind {
-            FaultKind::Clock(clock) if clock.drift_ppm < 0 => Some(clock.drift_ppm.unsigned_abs()),
+        let drifts_ppm = self.plan.faults().iter().filter_map(|fault| match &fault.kind {
+            FaultKind::Clock(clock) => Some(clock.drift_ppm),
             _ => None,
         });
-
-        let slowdown_ppm = slowdowns.max().unwrap_or(0).min(max_drift_ppm);
-        1.0 - slowdown_ppm as f64 / 1e6
+        tolerated_clock_rate(drifts_ppm.min().unwrap_or(0), max_drift_ppm)
     }
 
     /// Checks that a connected majority makes progress, and returns the number of such majorities.

@@ -152,7 +152,7 @@ impl CheckInput<'_> {
             return None;
         }
 
-        let limit = MAX_IDLE_INTERVALS * self.plan.load.balancing_interval(&self.properties);
+        let limit = MAX_IDLE_INTERVALS * self.plan.load.longest_election(&self.properties);
         let serving_nodes = self.plan.spec.topology.serving_nodes();
 
         // A final probe does not show what a leader would have done during the faults.

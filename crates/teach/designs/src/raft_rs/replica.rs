@@ -55,6 +55,8 @@ pub(crate) struct Replica {
     timeout_ticks: usize,
     /// The state for which `timeout_ticks` was chosen, or `None` before the first choice.
     timeout_state: Option<ElectionState>,
+    /// The tick until which the election timer is stopped, because this node has lost its quorum as the leader.
+    timer_stopped_until: usize,
     /// The range of the election timeout, in ticks, including the leader lease.
     election_ticks: Range<usize>,
     snapshot_entries: u64,
@@ -125,6 +127,7 @@ impl Replica {
             ticks: 0,
             timeout_ticks: 0,
             timeout_state: None,
+            timer_stopped_until: 0,
             election_ticks: config.min_election_tick..config.max_election_tick,
             snapshot_entries: node_config.snapshot_entries,
             retained_entries: node_config.retained_entries,
@@ -241,7 +244,8 @@ impl Replica {
     /// Advances the clock by one tick.
     pub(crate) fn tick(&mut self) {
         self.ticks += 1;
-        if !self.is_joining() {
+        let is_timer_stopped = self.ticks < self.timer_stopped_until && self.raw.raft.leader_id == INVALID_ID;
+        if !self.is_joining() && !is_timer_stopped {
             self.raw.tick();
         }
         self.after_step();
@@ -283,6 +287,14 @@ impl Replica {
             leader: raft.leader_id,
         };
         if self.timeout_state != Some(state) {
+            // A leader that steps down lets the others campaign first. If it gets their votes but not their responses to
+            // its appends, it could otherwise win every election.
+            let was_leader =
+                |previous: ElectionState| previous.role == StateRole::Leader && previous.term == state.term;
+            if self.timeout_state.is_some_and(was_leader) {
+                self.timer_stopped_until = self.ticks + self.election_ticks.end;
+            }
+
             let offset = self.host.random_below(self.election_ticks.len() as u64);
             self.timeout_ticks = self.election_ticks.start + offset as usize;
             self.timeout_state = Some(state);

@@ -14,7 +14,7 @@ use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism_kv::raft::messages::{Envelope, PostcardAdapter, VoteCall};
 use schism_kv::raft::state_types::RaftPersistentState;
 use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
-use schism_openraft_node::network::{AppendResults, PeerClient, pipeline};
+use schism_openraft_node::network::{AppendResults, HostNetwork, PeerClient, pipeline};
 use schism_sim::host::{Host, lock};
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::MessageKind;
@@ -88,15 +88,17 @@ fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersis
 
 /// The network of a node with an injected bug.
 pub(crate) struct BuggyNetwork {
+    inner: HostNetwork<PostcardAdapter>,
     host: Host,
     acks: LostAckDetector,
     bug: Bug,
 }
 
 impl BuggyNetwork {
-    /// Creates a network that sends from `host`.
-    pub(crate) fn new(host: Host, bug: Bug) -> BuggyNetwork {
+    /// Wraps the correct network of `host`.
+    pub(crate) fn new(inner: HostNetwork<PostcardAdapter>, host: Host, bug: Bug) -> BuggyNetwork {
         BuggyNetwork {
+            inner,
             host,
             acks: LostAckDetector::default(),
             bug,
@@ -108,9 +110,9 @@ impl RaftNetworkFactory<TypeConfig> for BuggyNetwork {
     type Network = BuggyClient;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> BuggyClient {
-        let inner = PeerClient::new(self.host.clone(), PostcardAdapter, target);
         BuggyClient {
-            inner,
+            inner: PeerClient::new(self.inner.clone(), target),
+            network: self.inner.clone(),
             host: self.host.clone(),
             target,
             acks: self.acks.clone(),
@@ -123,6 +125,7 @@ impl RaftNetworkFactory<TypeConfig> for BuggyNetwork {
 /// The client for one peer.
 pub(crate) struct BuggyClient {
     inner: PeerClient<PostcardAdapter>,
+    network: HostNetwork<PostcardAdapter>,
     host: Host,
     target: NodeId,
     acks: LostAckDetector,
@@ -193,7 +196,7 @@ impl BuggyClient {
         request: AppendEntriesRequest<TypeConfig>,
         heartbeat: Duration,
     ) -> oneshot::Receiver<RpcResult<AppendResult<TypeConfig>>> {
-        let inner = PeerClient::new(self.host.clone(), PostcardAdapter, self.target);
+        let inner = PeerClient::new(self.network.clone(), self.target);
         let late_response = self.late.clone();
         let (response_tx, response_rx) = oneshot::channel();
 

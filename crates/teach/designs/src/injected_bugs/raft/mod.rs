@@ -24,6 +24,7 @@ use buggy_state_machine::BuggyStateMachine;
 use schism_kv::raft::RaftCluster;
 use schism_kv::raft::client_requests::{RaftClientService, ReadMode};
 use schism_kv::raft::log_store::LogStore;
+use schism_kv::raft::messages::PostcardAdapter;
 use schism_kv::raft::node::{RaftClusterConfig, RaftNode, SharedNodeState, start_raft};
 use schism_kv::raft::state_machine::KvStateMachine;
 use schism_kv::raft::state_types::RaftPersistentState;
@@ -32,6 +33,7 @@ use schism_kv::storage::durability_probe::durability_probe;
 use schism_kv::storage::state_types::{EngineTypes, Incarnation};
 use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::storage::{disk_layout, node_supervisor};
+use schism_openraft_node::network::HostNetwork;
 use schism_run::systems::row_database::{Database, DatabaseOpenError};
 use schism_run::systems::{
     Cluster, Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
@@ -150,8 +152,10 @@ async fn start(
         values: buggy_machine.value_cache(),
     };
 
-    let network = BuggyNetwork::new(host.clone(), bug);
+    let correct_network = HostNetwork::new(host.clone(), PostcardAdapter);
+    let network = BuggyNetwork::new(correct_network.clone(), host.clone(), bug);
     let raft = start_raft(config, host, incarnation, network, log.clone(), buggy_machine).await?;
+    host.spawn(correct_network.probe_quorum(raft.clone()));
     log.finish_recovery();
 
     let new_correct_service =
