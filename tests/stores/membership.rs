@@ -219,6 +219,25 @@ fn silent_member_does_not_block_the_replacement_of_another() {
     assert_recovers(4, &[new_voter_never_starts, replacement].concat());
 }
 
+/// The administrator keeps asking for n5, and each request adds an entry. n4 never catches up, so the run lasts to its limit.
+#[test]
+fn replicas_are_not_compared_while_an_incomplete_change_is_repeated() {
+    let faults = r#"
+        { fault = "membership", voters = ["n1", "n2", "n3", "n4"], at_ms = 300, for_ms = 1200 },
+        { fault = "crash", target = "n5", at_ms = 1000 },
+        { fault = "messages", from = [], to = ["n4"], kinds = ["append_entries", "heartbeat"], loss_ppm = 1000000, at_ms = 2000 }"#;
+    let mut scenario = scenario_with(5, faults);
+    scenario.settings.snapshot_entries = Some(1000);
+    let run = run_expecting(Verdict::Pass, &scenario, RAFT);
+
+    let commits = events_of(&run, 1).filter(|event| matches!(event.kind, EventKind::Commit { .. }));
+    let last_commit = commits.last().unwrap().time;
+    let end = run.trace.events.last().unwrap().time;
+
+    assert!(last_commit > ScenarioTime::from_secs(7), "{last_commit:?}");
+    assert!((end - last_commit).as_secs() >= 2, "{last_commit:?} {end:?}");
+}
+
 /// The part of the change that is possible would leave n2 and n3 as the voters, and so stop the cluster.
 #[test]
 fn voters_stay_the_same_while_most_of_the_requested_ones_are_silent() {

@@ -124,6 +124,12 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             continue;
         }
 
+        // A change that waits for a lost node never completes, and the replicas can only be compared while the log is idle.
+        let deadline = shared.quiet_from + shared.recovery_limit.get();
+        if shared.properties.exposes_state && host.scenario_time() >= deadline {
+            return;
+        }
+
         let change = MembershipChange {
             members,
             replaced,

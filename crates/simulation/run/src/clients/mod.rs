@@ -562,7 +562,14 @@ impl SimWorkload for ClusterSimulation {
         let shared = &self.shared;
         let recovery_limit = shared.recovery_limit.get();
         if shared.properties.exposes_state {
-            return recovery_limit;
+            // A request of the admin client can add a log entry, which must reach the replicas before they are compared.
+            let attempts = shared.membership_attempts.borrow();
+            return match attempts.last() {
+                Some(last) if shared.all_finished() && last.sent_at > shared.quiet_from => {
+                    last.sent_at - shared.quiet_from + recovery_limit
+                }
+                _ => recovery_limit,
+            };
         }
 
         if shared.all_finished() {
