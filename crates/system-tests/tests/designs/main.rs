@@ -8,4 +8,5 @@ mod membership;
 mod primary_backup;
 mod quorum;
 mod recording_replay;
+mod repeated_writes;
 mod runs;

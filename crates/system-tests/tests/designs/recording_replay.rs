@@ -1,4 +1,4 @@
-//! Tests that the stored recordings of injected bugs still replay with the same verdict.
+//! Tests that the stored recordings still replay with the same verdict.
 
 use schism_run::{RunOptions, execute};
 use schism_scenario::load_recording;
@@ -6,7 +6,7 @@ use schism_scenario::load_recording;
 #[test]
 fn recordings_replay_with_recorded_verdict() {
     schism_designs::register_systems();
-    for name in ["chaos-raft-amnesia-14-shrunk", "refused-after-append"] {
+    for name in ["early-takeover-shrunk", "refused-after-append"] {
         let recording = load_recording(format!("tests/designs/recordings/{name}.toml")).unwrap();
         let system = recording.system.parse().unwrap();
         let outcome = execute(&recording.spec, system, &RunOptions::default())

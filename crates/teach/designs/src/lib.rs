@@ -5,7 +5,7 @@
 //! * [`primary_backup`]: asynchronous, synchronous and lease-based primary-backup replication.
 //! * [`quorum`]: leaderless replication with overlapping quorums.
 //! * `node_states`: the state of the nodes of these designs, stored as rows.
-//! * [`injected_bugs`]: injected bugs, each exposed as a separate system.
+//! * [`injected_bugs`]: bugs in the design with a lease, each exposed as a separate system.
 //! * `raft_rs`: the store on raft-rs.
 
 pub mod injected_bugs;
