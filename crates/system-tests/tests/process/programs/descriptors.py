@@ -1,5 +1,6 @@
 """Prints how sockets, pipes and files behave. The output must not depend on timing."""
 
+import ctypes
 import errno
 import fcntl
 import os
@@ -244,6 +245,22 @@ def file_times():
         attempt(*change)
         yield before < os.fstat(file).st_mtime < time.time() + 0.01
     yield os.utime("times", (5, 7)), os.stat("times").st_mtime
+
+
+@case
+def null_and_empty_paths():
+    libc, buffer, (simulated, _) = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(256), socketpair()
+    newfstatat, readlinkat, faccessat2, at_empty_path = 262, 267, 439, 0x1000
+
+    def call(*args):
+        return "ok" if libc.syscall(*args) >= 0 else errno.errorcode[ctypes.get_errno()]
+
+    for fd in simulated.fileno(), os.open(".", os.O_RDONLY):
+        for path in None, b"":
+            yield call(newfstatat, fd, path, buffer, 0), call(faccessat2, fd, path, os.F_OK, 0)
+            yield call(readlinkat, fd, path, buffer, len(buffer))
+        # A null path with this flag is left out, because only Linux 6.11 and later accept it.
+        yield call(newfstatat, fd, b"", buffer, at_empty_path), buffer.raw[25] >> 4  # The file type in `st_mode`.
 
 
 @case

@@ -376,7 +376,9 @@ impl Thread {
             fstat(fd: Fd, status: Ptr) => (self.process.file(fd), status),
             newfstatat(dir_fd: Fd, path: Ptr, status: Ptr, flags: i32) => {
                 let has_path = self.tracee.read_optional::<u8>(path)?.is_some_and(|first| first != 0);
-                if !has_path {
+                // Without the flag, the kernel rejects a null path with `EFAULT` and an empty one with `ENOENT`. Rust's
+                // standard library relies on the former when it tests for `statx`.
+                if !has_path && flags & libc::AT_EMPTY_PATH != 0 {
                     (self.process.file(dir_fd), status)
                 } else if flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
                     (self.linked_file(dir_fd, path), status)
