@@ -25,7 +25,7 @@ pub struct HttpSpec {
     unknown: Vec<ResponseCondition>,
     /// Headers for every request.
     #[serde(default)]
-    pub(crate) headers: BTreeMap<String, String>,
+    headers: BTreeMap<String, String>,
 }
 
 /// The request of one kind of operation.
@@ -35,6 +35,9 @@ pub(crate) struct RequestTemplate {
     pub method: Option<String>,
     pub url: String,
     pub body: Option<String>,
+    /// Headers in addition to those of the protocol. Each replaces the protocol's header of the same name.
+    #[serde(default)]
+    pub headers: BTreeMap<String, String>,
     /// The responses that mean success. The default is a status of 200 to 299.
     pub ok: Option<Vec<ResponseCondition>>,
     /// The responses which say that the key has no value. The default is 404.
@@ -167,7 +170,8 @@ pub(crate) struct RequestParts<'a> {
     pub method: &'a str,
     pub url: &'a str,
     pub body: &'a str,
-    pub headers: &'a BTreeMap<String, String>,
+    /// The name and the value of each header.
+    pub headers: Vec<(&'a String, &'a String)>,
 }
 
 /// The meaning of a response.
@@ -216,11 +220,16 @@ impl HttpSpec {
             Op::Delete { .. } => ("DELETE", ""),
             Op::Cas { .. } => ("POST", "{value}"),
         };
+
+        // The names of headers are case-insensitive.
+        let is_replaced = |name: &str| template.headers.keys().any(|own| own.eq_ignore_ascii_case(name));
+        let inherited = self.headers.iter().filter(|(name, _)| !is_replaced(name));
+
         RequestParts {
             method: template.method.as_deref().unwrap_or(default_method),
             url: &template.url,
             body: template.body.as_deref().unwrap_or(default_body),
-            headers: &self.headers,
+            headers: inherited.chain(&template.headers).collect(),
         }
     }
 
@@ -320,7 +329,7 @@ impl RequestParts<'_> {
         }
         let mut request = builder.body(body).map_err(RequestError::UnusableUrl)?;
 
-        for (name, value) in self.headers {
+        for (name, value) in &self.headers {
             let (name, value) = parse_header(name, expand("headers", value)?)?;
             request.headers_mut().insert(name, value);
         }

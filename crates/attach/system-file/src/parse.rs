@@ -912,7 +912,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    /// Checks that `table` and the headers in `header_table` form a request to a node.
+    /// Checks that `table` forms a request to a node. It inherits the headers of `header_table`, which may be `table`.
     fn check_request(
         &self,
         table: &Value<'_>,
@@ -921,7 +921,8 @@ impl<'v, 'a> Parser<'v, 'a> {
         placeholders: &Placeholders,
     ) -> Checked {
         self.check_texts(table, &["url", "body", "value"], placeholders)?;
-        for (_, text) in entries(field(header_table, "headers")) {
+        let own_headers = field(table, "headers");
+        for (_, text) in entries(field(header_table, "headers")).chain(entries(own_headers)) {
             self.check_text(text, placeholders)?;
         }
 
@@ -930,7 +931,12 @@ impl<'v, 'a> Parser<'v, 'a> {
             Ok((_, url)) => url,
             Err(error @ RequestError::Https) => return self.error_at(table, "url", error.to_string(), TLS_HELP),
             Err(error) => {
+                let is_own_header = match &error {
+                    RequestError::InvalidHeader { name, .. } => own_headers.and_then(|own| field(own, name)).is_some(),
+                    _ => false,
+                };
                 return match error.field() {
+                    "headers" if is_own_header => self.error_at(table, "headers", error.to_string(), FORMAT_HELP),
                     "headers" => self.error_at(header_table, "headers", error.to_string(), FORMAT_HELP),
                     "url" => self.error_at(table, "url", error.to_string(), example),
                     name => self.error_at(table, name, error.to_string(), FORMAT_HELP),
@@ -958,18 +964,19 @@ impl<'v, 'a> Parser<'v, 'a> {
         op: Op,
         placeholders: &Placeholders,
     ) -> Checked {
-        self.check_request(table, self.protocol(), &http.request(template, op), placeholders)?;
+        let parts = http.request(template, op);
+        self.check_request(table, self.protocol(), &parts, placeholders)?;
 
         // Only the placeholders for the arguments of `op` are defined. Each must occur in the URL, body or headers.
         let body = template.body.as_deref().unwrap_or("{value}");
         let mut request_text = format!("{}{body}", template.url);
-        request_text.extend(http.headers.values().map(String::as_str));
+        request_text.extend(parts.headers.iter().map(|(_, value)| value.as_str()));
         for name in OPERATION_PLACEHOLDERS {
             let placeholder = format!("{{{name}}}");
             let is_defined = placeholders.expand(&placeholder).is_ok();
             if is_defined && !request_text.contains(&placeholder) {
                 let problem = format!("the request lacks {placeholder}");
-                return self.error_at(table, "url", problem, "add it to `url` or `body`");
+                return self.error_at(table, "url", problem, "add it to `url`, `body` or `headers`");
             }
         }
 

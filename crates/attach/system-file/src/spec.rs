@@ -96,7 +96,7 @@ impl CommandSpec {
             method,
             url: self.url.as_ref()?,
             body: &self.body,
-            headers: &self.headers,
+            headers: self.headers.iter().collect(),
         })
     }
 }

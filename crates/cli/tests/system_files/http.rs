@@ -59,6 +59,20 @@ fn wrong_responses_are_violations() {
 }
 
 #[test]
+fn request_sends_its_own_headers_with_those_of_the_protocol() {
+    let dir = write_store();
+    edit(
+        &dir,
+        SYSTEM,
+        r#""expected": {expected}, "value": {value}}'"#,
+        r#""value": {value}}', headers = { If-Match = '"{expected}"' }"#,
+    );
+    assert_run(&dir, "", exit::OK, "pass");
+    // The bug has an effect only on a compare-and-set that has the protocol's token.
+    assert_run(&dir, "--set bug=blind-cas", exit::VIOLATION, "linearizability");
+}
+
+#[test]
 fn only_a_listed_status_is_definite() {
     let dir = write_store();
     assert_run(&dir, "--set bug=error-after-write", exit::OK, "pass");

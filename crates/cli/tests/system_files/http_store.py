@@ -20,6 +20,8 @@ class Handler(BaseHTTPRequestHandler):
         global count
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         key, operation, status, body = request["key"], self.path[1:], 200, {}
+        if "If-Match" in self.headers:
+            request["expected"] = int(json.loads(self.headers["If-Match"]))
         count += 1
         is_affected = count > 10 and count % 3 == 0
         if self.headers["Token"] != "secret" or self.headers["Content-Type"] != "application/json":

@@ -273,6 +273,43 @@ fn errors_in_requests_have_a_line_and_a_remedy() {
 }
 
 #[test]
+fn errors_in_the_headers_of_a_request_are_reported_at_that_request() {
+    replacing("put = {", "put = { headers = { 'a b' = '' },").fails_at(16, "is not an HTTP header");
+    replacing("put = {", "put = { headers = { If-Match = '{expected}' },")
+        .fails_at(16, "unknown placeholder {expected}");
+}
+
+#[test]
+fn headers_of_a_request_extend_and_replace_those_of_the_protocol() {
+    let headers = r#"headers = { Token = "shared", accept = "text/plain" }"#;
+    let cas = r#"cas = { url = "http://{node}/{key}", headers = { If-Match = '"{expected}"', token = "own" } }"#;
+    let spec = parse(&format!("{SYSTEM_FILE}{headers}\n{cas}\n")).unwrap();
+    let ClientProtocol::Http(http) = &spec.protocol else {
+        panic!("the protocol should be HTTP");
+    };
+
+    let headers_of = |op| -> Vec<String> {
+        let parts = http.request(http.template(op).unwrap(), op);
+        parts
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect()
+    };
+    let key = Key(0);
+    let cas = Op::Cas {
+        key,
+        expected: Some(1),
+        new: 2,
+    };
+    assert_eq!(
+        headers_of(cas),
+        ["accept: text/plain", r#"If-Match: "{expected}""#, "token: own"]
+    );
+    assert_eq!(headers_of(Op::Get { key }), ["Token: shared", "accept: text/plain"]);
+}
+
+#[test]
 fn errors_in_the_set_up_and_commands_have_a_line_and_a_remedy() {
     appending("[[setup]]\nper = 'cluster'").fails_at(17, "no program");
     appending("[[setup]]\nper = 'site'").fails_at(18, "allowed: node, cluster");
