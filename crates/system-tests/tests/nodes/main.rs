@@ -5,6 +5,7 @@ mod maelstrom_compatibility;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom_programs;
 mod raft_reports;
+mod storage;
 mod test_attribute;
 mod untested_requests;
 

@@ -5,10 +5,10 @@ use super::error::{EnvironmentError, NodeError, ProgramError};
 use super::event_journal::HandledEvent;
 use super::lockstep_process::LockstepChild;
 use super::message_router::Mailbox;
+use super::node_storage::{NodeStorage, StorageError};
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
-use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism_sim::executor::host_task::RESTART_DELAY;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_sim::network::sim_network::MessageMeta;
@@ -31,13 +31,10 @@ const DEFAULT_SNAPSHOT_ENTRIES: u64 = 100;
 /// The `entries_per_message` in `init` if the scenario has none.
 const DEFAULT_ENTRIES_PER_MESSAGE: u64 = 50;
 
-/// The identifier of the disk format in which a node's saved keys and values are stored.
-const DISK_FORMAT: &str = "schism node 1";
-
 /// The reason why a node's event loop stopped.
 enum StopReason {
     /// The disk failed.
-    Disk(DatabaseOpenError),
+    Disk(StorageError),
     /// The process failed.
     Process(NodeError),
 }
@@ -82,7 +79,7 @@ pub(crate) async fn run(
         match stop_reason {
             StopReason::Disk(error) => {
                 tracing::info!(target: "schism::nodes", "{host:?}: disk failed: {error}");
-                if let DatabaseOpenError::Corrupt { .. } = error {
+                if let StorageError::Corrupt { .. } = error {
                     host.report_corrupt_data();
                 }
                 host.record_exit(error);
@@ -117,7 +114,7 @@ struct RunningNode<'a> {
     host: &'a Host,
     child: LockstepChild,
     mailbox: &'a Mailbox,
-    disk: Database,
+    disk: NodeStorage<'a>,
     /// The total size of the keys and values on the disk, in bytes.
     saved_bytes: u64,
     timers: BTreeMap<String, TimerDeadline>,
@@ -129,18 +126,17 @@ struct RunningNode<'a> {
 }
 
 async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, mailbox: &Mailbox) -> StopReason {
-    // What a program has saved survives a crash of its process, even without a sync.
-    let opened = Database::open(host.disk(), DISK_FORMAT).and_then(|disk| {
-        disk.recover_unsynced_writes()?;
-        Ok(disk)
-    });
-    let disk = match opened {
+    let disk = match NodeStorage::open(host) {
         Ok(disk) => disk,
         Err(error) => return StopReason::Disk(error),
     };
     cluster.record_start(host);
 
-    let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
+    let saved_bytes = disk
+        .values()
+        .iter()
+        .map(|(key, value)| (key.len() + value.len()) as u64)
+        .sum();
     let mut node = RunningNode {
         cluster,
         host,
@@ -217,13 +213,9 @@ impl RunningNode<'_> {
         let names = serde_json::json!(self.cluster.router.node_names());
         let body = format!(r#"{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{names}}}"#);
 
-        // Keys and values were valid UTF-8 when they were saved. The values are JSON already.
-        let to_member = |(key, value): (&Vec<u8>, &Vec<u8>)| {
-            let key = json_string(&String::from_utf8_lossy(key));
-            let value = String::from_utf8_lossy(value);
-            format!("{key}:{value}")
-        };
-        let members: Vec<String> = self.disk.read(|rows| rows.iter().map(to_member).collect());
+        // The values are JSON already.
+        let to_member = |(key, value): (&String, &String)| format!("{}:{value}", json_string(key));
+        let members: Vec<String> = self.disk.values().iter().map(to_member).collect();
         let disk = members.join(",");
 
         let (election_min, election_max) = self.cluster.deployment.election_timeout;
@@ -387,7 +379,7 @@ impl RunningNode<'_> {
         };
 
         let row_bytes = |value_bytes: usize| (key.len() + value_bytes) as u64;
-        let old_value_bytes = self.disk.read(|rows| rows.get(key.as_bytes()).map(Vec::len));
+        let old_value_bytes = self.disk.values().get(key).map(String::len);
         let freed = old_value_bytes.map_or(0, row_bytes);
         let added = value.map_or(0, |value| row_bytes(value.len()));
 
@@ -401,19 +393,7 @@ impl RunningNode<'_> {
 
     fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {
         self.account_for_save(&key, value.as_deref())?;
-
-        let row = key.into_bytes();
-        let change = match value {
-            Some(value) => RowChange::Set {
-                row,
-                value: value.into_bytes(),
-            },
-            None => RowChange::Remove {
-                first: row.clone(),
-                last: row,
-            },
-        };
-        Ok(self.disk.write(vec![change])?)
+        Ok(self.disk.save(key, value)?)
     }
 
     fn set_timer(&mut self, name: String, after: Option<Duration>) {

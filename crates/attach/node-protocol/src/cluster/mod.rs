@@ -3,6 +3,7 @@
 //! * [`node_program`]: the program that the nodes run, and the service that it implements.
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that uses the lockstep protocol.
 //! * `maelstrom_node`, `maelstrom_process`: the same for a node written for Maelstrom.
+//! * `node_storage`: the values that a lockstep node has saved on its disk.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
 //! * `error`, `abbreviation`: the failures of a node process, and excerpts of its output for their messages.
 //! * `raft_report`: the Raft state that a node reports.
@@ -30,6 +31,7 @@ mod maelstrom_process;
 mod maelstrom_services;
 mod message_router;
 pub(crate) mod node_program;
+mod node_storage;
 #[cfg(unix)]
 mod orphan_guard;
 mod outbox;
