@@ -1,84 +1,78 @@
 //! Client request handling. A node serves the keys that it holds and proxies the rest.
 
+use super::messages::Request;
 use super::node::Node;
-use crate::kv::ApplyResult;
-use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
-use schism_sim::host::lock;
-use schism_sim::network::rpc_transport::RpcError;
-use schism_trace::kv::{Command, Op, Response};
-use schism_trace::postcard_encoding::decode;
-use schism_trace::{HostId, MessageKind};
-use std::rc::Rc;
+use crate::host::{Event, Host, RpcError};
+use crate::kv::{ApplyResult, Command, Op, Reply, Response};
 
-impl Node {
-    /// Handles a request from a client, or one that another node has proxied.
-    pub(crate) async fn serve(self: &Rc<Self>, from: HostId, request: ClientRequest, payload: Vec<u8>) -> ClientReply {
-        let command = request.command;
-        let shard = self.layout.shard_for_key(command.op.key());
-        let holder = self.claim(shard).holder;
-        if holder == self.id() {
-            return self.execute(shard, &command).await;
+const REFUSED: Reply = Reply::Refused { leader: None };
+
+impl<H: Host> Node<H> {
+    /// Executes a client's command, or passes it to the node that holds its key.
+    pub async fn execute(&self, command: Command) -> Reply {
+        let holder = self.claim(self.layout.shard_for_key(&command.key)).holder;
+
+        // A witness never proxies. If it did, requests would bypass every partition through the witness, making it a hidden
+        // single point of failure.
+        if holder == self.number() || self.layout.is_witness(self.number()) {
+            return self.execute_as_holder(&command).await;
         }
 
-        // Proxy a request at most once, so that two nodes that disagree about the holder do not forward it in a loop. A
-        // witness never proxies. If it did, requests would bypass every partition through the witness, making it a
-        // hidden single point of failure.
-        let is_proxied = self.memory.borrow().peer_table.is_peer(from);
-        if is_proxied || self.layout.is_witness(self.id()) {
-            return ClientReply::Refused { hint: None };
-        }
-
-        let timeout = self.layout.takeover_after;
-        match self.call(holder, MessageKind::Request, payload, timeout).await {
-            Ok(bytes) => {
+        let indeterminate = indeterminate_reply(&command);
+        match self.call(holder, &Request::Forward(command), self.layout.takeover_after).await {
+            Ok(reply) => {
                 self.on_response(holder);
-                decode(&bytes).unwrap_or(ClientReply::Unknown)
+                reply
             }
-            Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
-            Err(RpcError::Deadline | RpcError::Broken) => indeterminate_reply(&command),
+            Err(RpcError::NotSent) => REFUSED,
+            Err(RpcError::NoResponse) => indeterminate,
         }
     }
 
-    async fn execute(self: &Rc<Self>, shard: u16, command: &Command) -> ClientReply {
+    /// Executes a command if this node serves its key. No majority is asked, so another node may be doing the same.
+    pub(super) async fn execute_as_holder(&self, command: &Command) -> Reply {
+        let shard = self.layout.shard_for_key(&command.key);
         let Some(term) = self.serving_term(shard) else {
-            return ClientReply::Refused { hint: None };
+            return REFUSED;
         };
-        let Some(outcome) = self.apply(command) else {
-            return ClientReply::Unknown;
+        let Some(response) = self.apply(command) else {
+            return Reply::Unknown;
         };
 
-        let upto = self.memory.borrow().peer_table.journal_end();
-        if !self.wait_for_local_replication(shard, term, upto).await {
+        let upto = self.memory.borrow().peer_table.backlog_end();
+        let is_stored = self.storage.flushed().await.is_ok() && self.wait_for_local_replication(shard, term, upto).await;
+        if !is_stored {
             return indeterminate_reply(command);
         }
 
-        self.host.record_acknowledge(command.request_id, command.op.key(), term);
-        ClientReply::Ok {
-            outcome,
-            acknowledged_by: self.id(),
+        self.host.report(Event::Acknowledged {
+            request_id: command.request_id,
+            key: &command.key,
+            term,
+        });
+        Reply::Done {
+            response,
+            node: self.number(),
             term,
         }
     }
 
     /// Applies a command to the replica. Returns `None` if the command is older than the last command of its session.
     fn apply(&self, command: &Command) -> Option<Response> {
-        let key = command.op.key();
-        let mut disk = lock(&self.disk);
-        if let Op::Get { .. } = command.op {
-            return Some(Response::Value(disk.replica.get(key)));
+        if command.op == Op::Get {
+            return Some(Response::Value(self.storage.read().replica.get(&command.key).cloned()));
         }
 
-        let (applied, update) = disk.replica.apply(command, self.host.wall_time(), self.id());
-        if let Some(update) = update {
-            if update.write.is_some() {
-                self.host.record_apply(command.request_id, key);
-            }
+        let now = self.host.wall_time();
+        let (result, update) = self.storage.read().replica.evaluate(command, now, self.number());
+        if !update.is_empty() {
+            self.store_update(update.clone());
             self.memory.borrow_mut().peer_table.push(update);
             self.changed.notify_waiters();
         }
 
-        match applied {
-            ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => Some(outcome),
+        match result {
+            ApplyResult::Fresh(response) | ApplyResult::Repeated(response) => Some(response),
             ApplyResult::Stale | ApplyResult::SessionExpired { .. } => None,
         }
     }
@@ -101,7 +95,7 @@ impl Node {
     }
 
     fn is_replicated_locally(&self, upto: u64) -> bool {
-        let now = self.host.local_time();
+        let now = self.host.monotonic_time();
         let peer_table = &self.memory.borrow().peer_table;
 
         self.neighbours()
@@ -112,10 +106,9 @@ impl Node {
 
 /// Returns the reply for a command that may or may not have been executed. A write is reported as unknown. A read has
 /// no side effects, so it is reported as refused.
-fn indeterminate_reply(command: &Command) -> ClientReply {
-    if command.op.is_write() {
-        ClientReply::Unknown
-    } else {
-        ClientReply::Refused { hint: None }
+fn indeterminate_reply(command: &Command) -> Reply {
+    match command.op {
+        Op::Get => REFUSED,
+        Op::Put(..) | Op::Delete(_) => Reply::Unknown,
     }
 }

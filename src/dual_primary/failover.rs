@@ -6,25 +6,24 @@
 //! quorum is involved.
 
 use super::messages::Heartbeat;
-use super::node::Node;
+use super::node::{Change, Node};
 use super::shard_layout::Claim;
-use schism_sim::host::lock;
-use schism_trace::time::LocalTime;
-use schism_trace::{HostId, KeyScope, Role};
+use crate::host::{Event, Host, NodeNumber};
 use std::rc::Rc;
+use std::time::Duration;
 
-impl Node {
+impl<H: Host> Node<H> {
     /// Returns the term in which this node currently serves `shard`, if it does.
     pub(crate) fn serving_term(&self, shard: u16) -> Option<u64> {
         let claim = self.claim(shard);
         let memory = self.memory.borrow();
-        let holds = claim.holder == self.id() && memory.joined && !memory.handing_back.contains(&shard);
+        let holds = claim.holder == self.number() && memory.joined && !memory.handing_back.contains(&shard);
         if !holds {
             return None;
         }
 
         // A gap in this node's own heartbeats means a pause, during which another node may have taken over.
-        let now = self.host.local_time();
+        let now = self.host.monotonic_time();
         let was_paused = now - memory.last_heartbeat > self.max_pause();
         if was_paused {
             return None;
@@ -41,19 +40,19 @@ impl Node {
     }
 
     /// Returns the other nodes of this site.
-    pub(crate) fn neighbours(&self) -> impl Iterator<Item = HostId> + '_ {
+    pub(crate) fn neighbours(&self) -> impl Iterator<Item = NodeNumber> + '_ {
         self.layout
-            .peers(self.id())
-            .filter(|peer| self.layout.are_neighbours(*peer, self.id()))
+            .peers(self.number())
+            .filter(|peer| self.layout.are_neighbours(*peer, self.number()))
     }
 
     /// Processes a heartbeat from `peer`.
-    pub(crate) fn on_heartbeat(self: &Rc<Self>, peer: HostId, heartbeat: &Heartbeat) {
+    pub(crate) fn on_heartbeat(self: &Rc<Self>, peer: NodeNumber, heartbeat: &Heartbeat) {
         self.memory.borrow_mut().peer_table.set_joined(peer, heartbeat.joined);
 
         for (shard, claim) in &heartbeat.claims {
             let index = usize::from(*shard);
-            let known = lock(&self.disk).claims.get(index).copied();
+            let known = self.storage.read().claims.get(index).copied();
             if known.is_some_and(|known| known < *claim) {
                 self.set_claim(*shard, *claim);
             }
@@ -63,8 +62,9 @@ impl Node {
     }
 
     fn set_claim(&self, shard: u16, claim: Claim) {
-        lock(&self.disk).claims[usize::from(shard)] = claim;
-        if claim.holder == self.id() {
+        assert!(self.claim(shard) < claim, "only a greater claim should replace another");
+        self.persist(Change::Claim(shard, claim));
+        if claim.holder == self.number() {
             // Catch up with same-site peers before serving. Every peer also needs the new claim and the full state.
             let mut memory = self.memory.borrow_mut();
             memory.barrier[usize::from(shard)] = memory.peer_table.exchange_with_all();
@@ -74,25 +74,25 @@ impl Node {
 
     /// Re-evaluates whether this node has caught up, must take over a shard, or must hand one back.
     pub(crate) fn update_roles(self: &Rc<Self>) {
-        let now = self.host.local_time();
+        let now = self.host.monotonic_time();
         self.update_joined(now);
 
         if self.memory.borrow().joined {
             for shard in self.layout.shards() {
-                if self.claim(shard).holder == self.id() {
+                if self.claim(shard).holder == self.number() {
                     self.hand_back_if_predecessor_returned(shard, now);
                 } else if self.must_take_over(shard, now) {
-                    self.transfer_claim(shard, self.id());
+                    self.transfer_claim(shard, self.number());
                 }
             }
         }
 
-        self.record_roles();
+        self.report_roles();
         self.changed.notify_waiters();
     }
 
     /// Joins the cluster once this node has the state of every peer, or presumes that the others have crashed.
-    fn update_joined(&self, now: LocalTime) {
+    fn update_joined(&self, now: Duration) {
         let mut memory = self.memory.borrow_mut();
         if memory.joined {
             return;
@@ -104,16 +104,16 @@ impl Node {
     }
 
     /// Returns the nodes that come before this one in the succession order of `shard`.
-    fn predecessors(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
+    fn predecessors(&self, shard: u16) -> impl Iterator<Item = NodeNumber> + '_ {
         self.layout
             .succession_order(shard)
-            .take_while(|node| *node != self.id())
+            .take_while(|node| *node != self.number())
     }
 
-    fn hand_back_if_predecessor_returned(self: &Rc<Self>, shard: u16, now: LocalTime) {
+    fn hand_back_if_predecessor_returned(self: &Rc<Self>, shard: u16, now: Duration) {
         let mut memory = self.memory.borrow_mut();
         let peers = &memory.peer_table;
-        let has_returned = |node: &HostId| peers.is_responsive(*node, now) && peers.has_joined(*node);
+        let has_returned = |node: &NodeNumber| peers.is_responsive(*node, now) && peers.has_joined(*node);
         let Some(successor) = self.predecessors(shard).find(has_returned) else {
             return;
         };
@@ -128,36 +128,36 @@ impl Node {
     /// Returns whether the holder of `shard` is silent, and this node is the first available one in the succession order.
     ///
     /// This decision causes the split-brain: a holder behind a partition is just as silent as one that has crashed.
-    fn must_take_over(&self, shard: u16, now: LocalTime) -> bool {
+    fn must_take_over(&self, shard: u16, now: Duration) -> bool {
         let peers = &self.memory.borrow().peer_table;
         if peers.is_alive(self.claim(shard).holder, now) {
             return false;
         }
 
-        let is_eligible = self.layout.succession_order(shard).any(|node| node == self.id());
+        let is_eligible = self.layout.succession_order(shard).any(|node| node == self.number());
         let is_available = |node| peers.is_alive(node, now) && peers.has_joined(node);
         is_eligible && !self.predecessors(shard).any(is_available)
     }
 
     /// Gives `shard` to `holder` in the next term.
-    fn transfer_claim(&self, shard: u16, holder: HostId) {
+    fn transfer_claim(&self, shard: u16, holder: NodeNumber) {
         let term = self.claim(shard).term + 1;
         self.set_claim(shard, Claim { term, holder });
     }
 
     /// Stops serving a shard, sends the full state to the successor, and then transfers the claim.
-    async fn hand_back(self: Rc<Self>, shard: u16, claim: Claim, successor: HostId) {
-        // The shard is already in `handing_back`, so this records that the node has stopped serving it.
-        self.record_roles();
+    async fn hand_back(self: Rc<Self>, shard: u16, claim: Claim, successor: NodeNumber) {
+        // The shard is already in `handing_back`, so this reports that the node has stopped serving it.
+        self.report_roles();
 
         // The replication task performs the exchange. Give up if it takes too long or the claim changes.
         let exchange = self.memory.borrow_mut().peer_table.exchange_with(successor);
         self.changed.notify_waiters();
 
-        let deadline = self.host.local_time() + self.layout.takeover_after;
+        let deadline = self.host.monotonic_time() + self.layout.takeover_after;
         loop {
             let changed = self.changed.notified();
-            if self.claim(shard) != claim || self.host.local_time() >= deadline {
+            if self.claim(shard) != claim || self.host.monotonic_time() >= deadline {
                 break;
             }
 
@@ -173,8 +173,8 @@ impl Node {
         self.update_roles();
     }
 
-    /// Records role changes in the trace.
-    pub(crate) fn record_roles(&self) {
+    /// Reports each shard that this node has started or stopped serving.
+    pub(crate) fn report_roles(&self) {
         for shard in self.layout.shards() {
             let current = self.serving_term(shard);
             let before = std::mem::replace(&mut self.memory.borrow_mut().serving[usize::from(shard)], current);
@@ -182,11 +182,11 @@ impl Node {
                 continue;
             }
 
-            let scope = KeyScope::Shard(shard);
-            match current {
-                Some(term) => self.host.record_role(Role::Leader, scope, term),
-                None => self.host.record_role(Role::Follower, scope, self.claim(shard).term),
-            }
+            self.host.report(Event::RoleChanged {
+                shard,
+                term: current.unwrap_or(self.claim(shard).term),
+                is_primary: current.is_some(),
+            });
         }
     }
 }

@@ -1,34 +1,42 @@
 //! A dual-primary node: its state, heartbeats, and handling of messages from other nodes.
 
 use super::lww_store::{Replica, Update};
-use super::messages::{Heartbeat, UpdateBatch};
+use super::messages::{Heartbeat, Request, UpdateBatch};
 use super::peer_table::PeerTable;
 use super::shard_layout::{Claim, ShardLayout};
-use schism_sim::host::{Host, lock};
-use schism_sim::network::rpc_transport::{RpcError, RpcRequest};
-use schism_trace::postcard_encoding::{decode, encode};
-use schism_trace::time::LocalTime;
-use schism_trace::{HostId, MessageKind};
+use crate::encoding::{decode, encode};
+use crate::host::{Event, Host, NodeNumber, RpcError};
+use crate::storage::{DurableState, Storage};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// The state that survives a restart. Every completed write is treated as synced.
-#[derive(Debug)]
-pub(crate) struct PersistentState {
-    pub replica: Replica,
-    /// The holder of each shard, as known to this node.
-    pub claims: Vec<Claim>,
+/// The state that survives a restart.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PersistentState {
+    pub(super) replica: Replica,
+    pub(super) claims: Vec<Claim>,
+}
+
+/// A change to a [`PersistentState`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Change {
+    /// Merges an update into the replica.
+    Merge(Update),
+    /// Replaces the claim to a shard.
+    Claim(u16, Claim),
 }
 
 impl PersistentState {
     /// Returns the initial state, in which each shard is held by the first node in its succession order.
-    pub(crate) fn new(layout: &ShardLayout) -> PersistentState {
+    #[expect(clippy::missing_panics_doc, reason = "a layout has a node for every shard")]
+    pub fn new(layout: &ShardLayout) -> PersistentState {
         let first = |shard| Claim {
             term: 0,
             holder: layout
@@ -41,42 +49,75 @@ impl PersistentState {
             claims: layout.shards().map(first).collect(),
         }
     }
+
+    /// Returns the holder of each shard, as known to this node.
+    pub fn claims(&self) -> &[Claim] {
+        &self.claims
+    }
+
+    /// Returns all key-value pairs.
+    pub fn values(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+        self.replica.values()
+    }
+
+    /// Returns roughly the size of a message with the full state, in bytes. Deleted keys and old sessions count for ever.
+    pub fn size(&self) -> usize {
+        self.replica.size()
+    }
 }
 
-/// The state that is lost in a restart.
+impl DurableState for PersistentState {
+    const FORMAT: &'static str = "schism dual-primary storage 1";
+    type Change = Change;
+
+    fn apply(&mut self, change: Change) {
+        match change {
+            Change::Merge(update) => self.replica.merge(update),
+            Change::Claim(shard, claim) => self.claims[usize::from(shard)] = claim,
+        }
+    }
+}
+
+/// The state that is lost in a restart. Times are those of the monotonic clock.
 pub(super) struct VolatileState {
     pub peer_table: PeerTable,
     /// Whether the node has caught up since it started or was last paused.
     pub joined: bool,
-    pub joining_since: LocalTime,
+    pub joining_since: Duration,
     /// The time of the last heartbeat round. A long gap means that the process was paused and its view is stale.
-    pub last_heartbeat: LocalTime,
+    pub last_heartbeat: Duration,
     /// For each shard, the number of the full-state exchange that this node must complete with its same-site peers
     /// before serving the shard.
     pub barrier: Vec<u64>,
     pub handing_back: BTreeSet<u16>,
-    /// For each shard that this node serves, the term last recorded in the trace.
+    /// For each shard that this node serves, the term last reported.
     pub serving: Vec<Option<u64>>,
 }
 
-pub(super) struct Node {
-    pub host: Host,
-    pub layout: Arc<ShardLayout>,
-    pub disk: Arc<Mutex<PersistentState>>,
-    pub memory: RefCell<VolatileState>,
+/// A running node.
+pub struct Node<H> {
+    pub(super) host: H,
+    pub(super) layout: Arc<ShardLayout>,
+    pub(super) storage: Storage<H, PersistentState>,
+    pub(super) memory: RefCell<VolatileState>,
     /// Notified on any state change that a task may be waiting for.
-    pub changed: Notify,
+    pub(super) changed: Notify,
     /// Notified to send heartbeats immediately.
-    pub heartbeat_now: Notify,
+    pub(super) heartbeat_now: Notify,
 }
 
-impl Node {
-    /// Runs the node until it crashes.
-    pub(crate) async fn run(host: Host, layout: Arc<ShardLayout>, disk: Arc<Mutex<PersistentState>>) {
-        let now = host.local_time();
+impl<H: Host> Node<H> {
+    /// Starts a node from the state in `storage`. Its tasks run until the process ends, which it must if the storage fails.
+    ///
+    /// # Panics
+    /// Panics if the state has another number of shards than `layout`.
+    pub fn start(host: H, layout: Arc<ShardLayout>, storage: Storage<H, PersistentState>) -> Rc<Node<H>> {
+        let now = host.monotonic_time();
         let shards = layout.shards().count();
+        assert_eq!(storage.read().claims.len(), shards);
+
         let memory = VolatileState {
-            peer_table: PeerTable::new(layout.peers(host.id()), layout.takeover_after, now),
+            peer_table: PeerTable::new(layout.peers(host.number()), layout.takeover_after, now),
             joined: false,
             joining_since: now,
             last_heartbeat: now,
@@ -88,31 +129,26 @@ impl Node {
         let node = Rc::new(Node {
             host: host.clone(),
             layout,
-            disk,
+            storage,
             memory: RefCell::new(memory),
             changed: Notify::new(),
             heartbeat_now: Notify::new(),
         });
 
-        for peer in node.layout.peers(host.id()) {
+        for peer in node.layout.peers(host.number()) {
             host.spawn(node.clone().replicate_to(peer));
         }
         host.spawn(node.clone().heartbeat_loop());
-
-        let handler = Rc::new(move |incoming: RpcRequest| {
-            let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> = Box::pin(node.clone().handle(incoming));
-            response
-        });
-        host.serve(handler).await.expect("the node's port should be free");
+        node
     }
 
-    pub(crate) fn id(&self) -> HostId {
-        self.host.id()
+    pub(crate) fn number(&self) -> NodeNumber {
+        self.host.number()
     }
 
     /// Returns the holder of `shard`, as known to this node.
     pub(crate) fn claim(&self, shard: u16) -> Claim {
-        lock(&self.disk).claims[usize::from(shard)]
+        self.storage.read().claims[usize::from(shard)]
     }
 
     /// Re-evaluates this node's roles and sends a heartbeat to every peer, once per interval.
@@ -120,7 +156,7 @@ impl Node {
         loop {
             self.detect_pause();
             self.update_roles();
-            for peer in self.layout.peers(self.id()) {
+            for peer in self.layout.peers(self.number()) {
                 self.host.spawn(self.clone().send_heartbeat(peer));
             }
 
@@ -140,7 +176,7 @@ impl Node {
 
     /// Rejoins the cluster if the process was paused, because the node may have missed a takeover.
     fn detect_pause(&self) {
-        let now = self.host.local_time();
+        let now = self.host.monotonic_time();
         let mut memory = self.memory.borrow_mut();
         if now - memory.last_heartbeat > self.max_pause() {
             memory.peer_table.reset(now);
@@ -150,42 +186,37 @@ impl Node {
         memory.last_heartbeat = now;
     }
 
-    async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
-        let heartbeat = encode(&self.heartbeat_for(peer));
+    async fn send_heartbeat(self: Rc<Self>, peer: NodeNumber) {
+        let request = Request::Heartbeat(self.heartbeat_for(peer));
         let timeout = self.layout.takeover_after / 2;
-        let response = self.call(peer, MessageKind::Heartbeat, heartbeat, timeout).await;
 
-        if let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) {
+        if let Ok(heartbeat) = self.call::<Heartbeat>(peer, &request, timeout).await {
             self.on_response(peer);
             self.on_heartbeat(peer, &heartbeat);
         }
     }
 
     /// Sends a request to `peer`, and returns its response.
-    pub(crate) async fn call(
+    pub(crate) async fn call<R: DeserializeOwned>(
         &self,
-        peer: HostId,
-        kind: MessageKind,
-        payload: Vec<u8>,
+        peer: NodeNumber,
+        request: &Request,
         timeout: Duration,
-    ) -> Result<Vec<u8>, RpcError> {
-        self.host.transport().call(peer, kind, payload, timeout, None).await
+    ) -> Result<R, RpcError> {
+        let response = self.host.call(peer, request.kind(), encode(request), timeout).await?;
+        decode(&response).ok_or(RpcError::NoResponse)
     }
 
     /// Records that `peer` has just responded.
-    pub(crate) fn on_response(&self, peer: HostId) {
-        let now = self.host.local_time();
+    pub(crate) fn on_response(&self, peer: NodeNumber) {
+        let now = self.host.monotonic_time();
         self.memory.borrow_mut().peer_table.on_response(peer, now);
     }
 
     /// Returns the heartbeat to send to `peer`.
-    pub(crate) fn heartbeat_for(&self, peer: HostId) -> Heartbeat {
-        let is_relevant = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
-        let disk = lock(&self.disk);
-        let claims = self
-            .layout
-            .shards()
-            .map(|shard| (shard, disk.claims[usize::from(shard)]));
+    pub(crate) fn heartbeat_for(&self, peer: NodeNumber) -> Heartbeat {
+        let is_relevant = |claim: &Claim| claim.holder == self.number() || claim.holder == peer;
+        let claims = self.layout.shards().map(|shard| (shard, self.claim(shard)));
 
         Heartbeat {
             joined: self.memory.borrow().joined,
@@ -193,56 +224,68 @@ impl Node {
         }
     }
 
-    /// Handles a request. Returns `None` if it cannot be decoded.
-    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
-        let from = incoming.from;
-        self.memory
-            .borrow_mut()
-            .peer_table
-            .on_message(from, self.host.local_time());
+    /// Handles a request from the node `from`, and returns the response. Returns `None` if the request is malformed, or if the
+    /// storage has failed.
+    pub async fn handle(self: &Rc<Self>, from: NodeNumber, request: &[u8]) -> Option<Vec<u8>> {
+        let request = decode(request)?;
+        let now = self.host.monotonic_time();
+        self.memory.borrow_mut().peer_table.on_message(from, now);
 
-        match incoming.kind {
-            MessageKind::Request => {
-                let request = decode(&incoming.payload)?;
-                let reply = self.serve(from, request, incoming.payload).await;
-                Some(encode(&reply))
+        let response = match request {
+            // A command is passed on at most once, so that two nodes that disagree about the holder do not forward it in a loop.
+            Request::Forward(command) => return Some(encode(&self.execute_as_holder(&command).await)),
+            Request::Heartbeat(heartbeat) => {
+                self.on_heartbeat(from, &heartbeat);
+                encode(&self.heartbeat_for(from))
             }
-            MessageKind::Heartbeat => {
-                self.on_heartbeat(from, &decode(&incoming.payload)?);
-                Some(encode(&self.heartbeat_for(from)))
-            }
-            MessageKind::Replicate => {
-                let batch: UpdateBatch = decode(&incoming.payload)?;
+            Request::Replicate(batch) => {
                 self.merge(&batch.updates);
                 self.on_heartbeat(from, &batch.heartbeat);
-                Some(encode(&self.heartbeat_for(from)))
+                encode(&self.heartbeat_for(from))
             }
-            MessageKind::AntiEntropy => {
-                let batch: UpdateBatch = decode(&incoming.payload)?;
+            Request::AntiEntropy(batch) => {
                 self.merge_and_forward(&batch.updates);
                 self.on_heartbeat(from, &batch.heartbeat);
-                Some(encode(&UpdateBatch {
+                encode(&UpdateBatch {
                     heartbeat: self.heartbeat_for(from),
-                    updates: lock(&self.disk).replica.to_updates(),
-                }))
+                    updates: self.storage.read().replica.to_updates(),
+                })
             }
-            _ => None,
+        };
+
+        // The response tells the peer that this node has its updates.
+        self.storage.flushed().await.ok()?;
+        Some(response)
+    }
+
+    /// Applies `change`, and starts to make it durable.
+    pub(super) fn persist(&self, change: Change) {
+        self.storage.update(change);
+        // Whoever depends on the change waits for it, and sees any error.
+        self.storage.flush(drop);
+    }
+
+    /// Merges an update that is newer than what this node has.
+    pub(super) fn store_update(&self, update: Update) {
+        if let Some((key, record)) = &update.write {
+            self.host.report(Event::Applied {
+                request_id: record.request_id,
+                key,
+                entry: None,
+            });
         }
+        self.persist(Change::Merge(update));
     }
 
     /// Merges `updates` and returns those that were new.
     pub(crate) fn merge(&self, updates: &[Update]) -> Vec<Update> {
-        let mut disk = lock(&self.disk);
         let mut new_updates = Vec::new();
-
         for update in updates {
-            let Some(new) = disk.replica.merge(update) else {
-                continue;
-            };
-            if let Some((key, record)) = new.write {
-                self.host.record_apply(record.request_id, key);
+            let new = self.storage.read().replica.newer_part(update);
+            if !new.is_empty() {
+                self.store_update(new.clone());
+                new_updates.push(new);
             }
-            new_updates.push(new);
         }
         new_updates
     }

@@ -1,65 +1,69 @@
 //! Failure detection and replication progress for each peer.
 
 use super::lww_store::Update;
-use schism_trace::HostId;
-use schism_trace::time::LocalTime;
+use crate::host::NodeNumber;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// A node's view of one peer.
+/// The size of the updates that are kept for peers. One that is further behind gets the full state instead.
+const MAX_BACKLOG_BYTES: usize = 2 << 20;
+
+/// A node's view of one peer. Times are those of the monotonic clock.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PeerState {
     /// The time at which the last message from the peer arrived.
-    pub last_message: LocalTime,
+    pub last_message: Duration,
     /// The time of the peer's last response to this node, which proves connectivity in both directions.
-    pub last_response: LocalTime,
+    pub last_response: Duration,
     /// Whether the peer reports that it has caught up and can hold shards.
     pub joined: bool,
     /// The number of the latest full state exchange requested for the peer.
     pub exchange_requested: u64,
     /// The number of the latest exchange that the peer completed.
     pub exchange_done: u64,
-    /// Whether a full-state exchange is in progress. The journal retains later updates until the exchange ends.
+    /// Whether a full-state exchange is in progress. The backlog retains later updates until the exchange ends.
     pub exchanging: bool,
-    /// The journal position up to which the peer has acknowledged updates.
+    /// The backlog position up to which the peer has acknowledged updates.
     pub acked: u64,
 }
 
 impl PeerState {
-    /// Returns `true` if the peer needs a full exchange before it can receive updates from the journal.
+    /// Returns `true` if the peer needs a full exchange before it can receive updates from the backlog.
     pub(crate) fn needs_exchange(&self) -> bool {
         self.exchange_done < self.exchange_requested
     }
 }
 
-/// The state of all peers, and the journal of updates to send to them.
+/// The state of all peers, and the backlog of updates to send to them.
 #[derive(Debug)]
 pub(crate) struct PeerTable {
-    peers: BTreeMap<HostId, PeerState>,
+    peers: BTreeMap<NodeNumber, PeerState>,
     failure_timeout: Duration,
     exchanges: u64,
     /// The updates that some peer has not yet acknowledged, oldest first. The first is at position `base`.
-    journal: VecDeque<Update>,
+    backlog: VecDeque<Update>,
     base: u64,
+    backlog_bytes: usize,
 }
 
 impl PeerTable {
     /// Creates a table in which every peer is considered alive and needs a full exchange.
-    pub(crate) fn new(peers: impl Iterator<Item = HostId>, failure_timeout: Duration, now: LocalTime) -> PeerTable {
+    pub(crate) fn new(peers: impl Iterator<Item = NodeNumber>, failure_timeout: Duration, now: Duration) -> PeerTable {
         let peers = peers.map(|peer| (peer, PeerState::default())).collect();
         let mut peer_table = PeerTable {
             peers,
             failure_timeout,
             exchanges: 0,
-            journal: VecDeque::new(),
+            backlog: VecDeque::new(),
             base: 0,
+            backlog_bytes: 0,
         };
         peer_table.reset(now);
         peer_table
     }
 
     /// Resets to the initial state, in which every peer is considered alive and needs a full exchange.
-    pub(crate) fn reset(&mut self, now: LocalTime) {
+    pub(crate) fn reset(&mut self, now: Duration) {
         for peer in self.peers.values_mut() {
             peer.last_message = now;
             peer.last_response = now;
@@ -67,17 +71,13 @@ impl PeerTable {
         self.exchange_with_all();
     }
 
-    /// Returns the state of `peer`, or `None` if it is a client host.
-    fn peer(&self, peer: HostId) -> Option<&PeerState> {
+    /// Returns the state of `peer`, or `None` if it is not in the cluster.
+    fn peer(&self, peer: NodeNumber) -> Option<&PeerState> {
         self.peers.get(&peer)
     }
 
-    pub(crate) fn is_peer(&self, host: HostId) -> bool {
-        self.peers.contains_key(&host)
-    }
-
     /// Records a message from `peer`. A peer that had been silent needs a full exchange.
-    pub(crate) fn on_message(&mut self, peer: HostId, now: LocalTime) {
+    pub(crate) fn on_message(&mut self, peer: NodeNumber, now: Duration) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let was_silent = now - state.last_message >= self.failure_timeout;
         state.last_message = now;
@@ -87,7 +87,7 @@ impl PeerTable {
     }
 
     /// Records a response from `peer`.
-    pub(crate) fn on_response(&mut self, peer: HostId, now: LocalTime) {
+    pub(crate) fn on_response(&mut self, peer: NodeNumber, now: Duration) {
         self.on_message(peer, now);
 
         let Some(state) = self.peers.get_mut(&peer) else { return };
@@ -99,57 +99,57 @@ impl PeerTable {
     }
 
     /// Records whether `peer` reports that it has caught up.
-    pub(crate) fn set_joined(&mut self, peer: HostId, joined: bool) {
+    pub(crate) fn set_joined(&mut self, peer: NodeNumber, joined: bool) {
         if let Some(state) = self.peers.get_mut(&peer) {
             state.joined = joined;
         }
     }
 
     /// Returns `true` if a message from `peer` arrived within the failure timeout.
-    pub(crate) fn is_alive(&self, peer: HostId, now: LocalTime) -> bool {
+    pub(crate) fn is_alive(&self, peer: NodeNumber, now: Duration) -> bool {
         self.peers
             .get(&peer)
             .is_some_and(|peer| now - peer.last_message < self.failure_timeout)
     }
 
     /// Returns `true` if `peer` responded within the failure timeout.
-    pub(crate) fn is_responsive(&self, peer: HostId, now: LocalTime) -> bool {
+    pub(crate) fn is_responsive(&self, peer: NodeNumber, now: Duration) -> bool {
         self.peers
             .get(&peer)
             .is_some_and(|peer| now - peer.last_response < self.failure_timeout)
     }
 
     /// Returns `true` if `peer` reports that it has caught up.
-    pub(crate) fn has_joined(&self, peer: HostId) -> bool {
+    pub(crate) fn has_joined(&self, peer: NodeNumber) -> bool {
         self.peer(peer).is_some_and(|peer| peer.joined)
     }
 
     /// Returns `true` if `peer` has completed the exchange with this number, or a later one.
-    pub(crate) fn has_exchanged(&self, peer: HostId, number: u64) -> bool {
+    pub(crate) fn has_exchanged(&self, peer: NodeNumber, number: u64) -> bool {
         self.peer(peer).is_some_and(|peer| peer.exchange_done >= number)
     }
 
-    /// Returns `true` if `peer` has the full state, and all updates before the journal position `upto`.
-    pub(crate) fn has_acknowledged(&self, peer: HostId, upto: u64) -> bool {
+    /// Returns `true` if `peer` has the full state, and all updates before the backlog position `upto`.
+    pub(crate) fn has_acknowledged(&self, peer: NodeNumber, upto: u64) -> bool {
         self.peer(peer)
             .is_some_and(|peer| !peer.needs_exchange() && peer.acked >= upto)
     }
 
     /// Returns `true` if `peer` needs a full exchange.
-    pub(crate) fn needs_exchange(&self, peer: HostId) -> bool {
+    pub(crate) fn needs_exchange(&self, peer: NodeNumber) -> bool {
         self.peer(peer).is_some_and(PeerState::needs_exchange)
     }
 
-    /// Returns `true` if the journal has updates that `peer` has not acknowledged.
-    pub(crate) fn has_pending(&self, peer: HostId) -> bool {
-        self.first_pending(peer) < self.journal_end()
+    /// Returns `true` if the backlog has updates that `peer` has not acknowledged.
+    pub(crate) fn has_pending(&self, peer: NodeNumber) -> bool {
+        self.first_pending(peer) < self.backlog_end()
     }
 
-    /// Returns the position of the first update in the journal that `peer` has not acknowledged.
-    fn first_pending(&self, peer: HostId) -> u64 {
+    /// Returns the position of the first update in the backlog that `peer` has not acknowledged.
+    fn first_pending(&self, peer: NodeNumber) -> u64 {
         match self.peer(peer) {
             Some(peer) => peer.acked.max(self.base),
-            None => self.journal_end(),
+            None => self.backlog_end(),
         }
     }
 
@@ -163,7 +163,7 @@ impl PeerTable {
     }
 
     /// Requests a full exchange with one peer and returns its number.
-    pub(crate) fn exchange_with(&mut self, peer: HostId) -> u64 {
+    pub(crate) fn exchange_with(&mut self, peer: NodeNumber) -> u64 {
         self.exchanges += 1;
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.exchange_requested = self.exchanges;
@@ -177,8 +177,8 @@ impl PeerTable {
     }
 
     /// Starts an exchange of the current state with `peer` and returns its number.
-    pub(crate) fn start_exchange(&mut self, peer: HostId) -> u64 {
-        let end = self.journal_end();
+    pub(crate) fn start_exchange(&mut self, peer: NodeNumber) -> u64 {
+        let end = self.backlog_end();
         let Some(peer) = self.peers.get_mut(&peer) else {
             return 0;
         };
@@ -188,40 +188,59 @@ impl PeerTable {
     }
 
     /// Ends the exchange with this number, which has succeeded.
-    pub(crate) fn complete_exchange(&mut self, peer: HostId, number: u64) {
+    pub(crate) fn complete_exchange(&mut self, peer: NodeNumber, number: u64) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         peer.exchanging = false;
         peer.exchange_done = peer.exchange_done.max(number);
     }
 
     /// Ends an exchange that has failed.
-    pub(crate) fn abort_exchange(&mut self, peer: HostId) {
+    pub(crate) fn abort_exchange(&mut self, peer: NodeNumber) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         peer.exchanging = false;
     }
 
     /// Queues an update for every peer.
     pub(crate) fn push(&mut self, update: Update) {
-        self.journal.push_back(update);
+        self.backlog_bytes += update.size();
+        self.backlog.push_back(update);
+
+        while self.backlog_bytes > MAX_BACKLOG_BYTES {
+            self.pop_oldest();
+
+            // An exchange that has not started yet will include the update.
+            self.exchanges += 1;
+            for peer in self.peers.values_mut().filter(|peer| peer.acked < self.base) {
+                if peer.exchanging || !peer.needs_exchange() {
+                    peer.exchange_requested = self.exchanges;
+                }
+            }
+        }
     }
 
-    /// Returns the journal position after the last update.
-    pub(crate) fn journal_end(&self) -> u64 {
-        self.base + self.journal.len() as u64
+    fn pop_oldest(&mut self) {
+        let update = self.backlog.pop_front().expect("the backlog should not be empty");
+        self.backlog_bytes -= update.size();
+        self.base += 1;
+    }
+
+    /// Returns the backlog position after the last update.
+    pub(crate) fn backlog_end(&self) -> u64 {
+        self.base + self.backlog.len() as u64
     }
 
     /// Returns up to `limit` updates that `peer` has not acknowledged, and the position after the last of them.
-    pub(crate) fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
+    pub(crate) fn pending(&self, peer: NodeNumber, limit: usize) -> (Vec<Update>, u64) {
         let from = self.first_pending(peer);
         let skip = (from - self.base) as usize;
-        let updates: Vec<Update> = self.journal.iter().skip(skip).take(limit).copied().collect();
+        let updates: Vec<Update> = self.backlog.iter().skip(skip).take(limit).cloned().collect();
         let upto = from + updates.len() as u64;
         (updates, upto)
     }
 
     /// Records that `peer` has acknowledged all updates before `upto`, and removes the updates that every peer has
-    /// acknowledged from the journal.
-    pub(crate) fn on_ack(&mut self, peer: HostId, upto: u64) {
+    /// acknowledged from the backlog.
+    pub(crate) fn on_ack(&mut self, peer: NodeNumber, upto: u64) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.acked = peer.acked.max(upto);
         }
@@ -234,11 +253,10 @@ impl PeerTable {
         let keep = in_use
             .map(|peer| peer.acked)
             .min()
-            .unwrap_or_else(|| self.journal_end());
+            .unwrap_or_else(|| self.backlog_end());
 
         while self.base < keep {
-            self.journal.pop_front();
-            self.base += 1;
+            self.pop_oldest();
         }
     }
 }
@@ -247,13 +265,13 @@ impl PeerTable {
 mod tests {
     use super::*;
 
-    const A: HostId = HostId(1);
-    const B: HostId = HostId(2);
+    const A: NodeNumber = NodeNumber(1);
+    const B: NodeNumber = NodeNumber(2);
 
     fn update(n: u64) -> Update {
-        let session = crate::kv::ClientSession {
-            last: n,
-            outcome: schism_trace::kv::Response::Done,
+        let session = crate::kv::Session {
+            sequence: n,
+            response: crate::kv::Response::Written,
         };
         Update {
             write: None,
@@ -262,7 +280,7 @@ mod tests {
     }
 
     fn exchanged() -> PeerTable {
-        let mut peer_table = PeerTable::new([A, B].into_iter(), Duration::from_millis(100), LocalTime::ZERO);
+        let mut peer_table = PeerTable::new([A, B].into_iter(), Duration::from_millis(100), Duration::ZERO);
         for peer in [A, B] {
             assert!(peer_table.peer(peer).unwrap().needs_exchange());
             let number = peer_table.start_exchange(peer);
@@ -290,21 +308,37 @@ mod tests {
     #[test]
     fn returning_peer_needs_a_full_exchange() {
         let mut peer_table = exchanged();
-        peer_table.on_message(A, LocalTime::from_millis(99));
+        peer_table.on_message(A, Duration::from_millis(99));
         assert!(peer_table.all_exchanged());
-        assert!(peer_table.is_alive(A, LocalTime::from_millis(198)));
-        assert!(!peer_table.is_alive(A, LocalTime::from_millis(199)));
+        assert!(peer_table.is_alive(A, Duration::from_millis(198)));
+        assert!(!peer_table.is_alive(A, Duration::from_millis(199)));
 
-        peer_table.on_message(A, LocalTime::from_millis(199));
+        peer_table.on_message(A, Duration::from_millis(199));
         assert!(peer_table.peer(A).unwrap().needs_exchange());
         assert!(!peer_table.peer(B).unwrap().needs_exchange());
 
-        peer_table.on_message(B, LocalTime::from_millis(99));
-        peer_table.on_response(B, LocalTime::from_millis(100));
+        peer_table.on_message(B, Duration::from_millis(99));
+        peer_table.on_response(B, Duration::from_millis(100));
         assert!(
             peer_table.peer(B).unwrap().needs_exchange(),
             "a peer that sent messages but did not respond needs an exchange"
         );
+    }
+
+    #[test]
+    fn peer_that_falls_behind_the_backlog_needs_a_full_exchange() {
+        let mut peer_table = exchanged();
+        let capacity = (MAX_BACKLOG_BYTES / update(0).size()) as u64;
+        for n in 0..capacity {
+            peer_table.push(update(n));
+        }
+        peer_table.on_ack(A, capacity);
+        assert!(peer_table.all_exchanged());
+
+        peer_table.push(update(capacity));
+        assert_eq!(peer_table.backlog.len() as u64, capacity);
+        assert!(!peer_table.needs_exchange(A));
+        assert!(peer_table.needs_exchange(B));
     }
 
     #[test]

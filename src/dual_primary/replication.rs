@@ -1,20 +1,18 @@
 //! Replication to each peer. Updates are sent in batches and retried until acknowledged. After a loss of contact, the
 //! full state is exchanged.
 
-use super::messages::{Heartbeat, UpdateBatch};
+use super::messages::{Heartbeat, Request, UpdateBatch};
 use super::node::Node;
-use schism_sim::host::lock;
-use schism_trace::postcard_encoding::{decode, encode};
-use schism_trace::{HostId, MessageKind};
+use crate::host::{Host, NodeNumber};
 use std::rc::Rc;
 
 /// The maximum number of updates per message.
 const MAX_BATCH_SIZE: usize = 256;
 
-impl Node {
+impl<H: Host> Node<H> {
     /// Keeps `peer` up to date for as long as the process runs.
-    pub(crate) async fn replicate_to(self: Rc<Self>, peer: HostId) {
-        let is_neighbour = self.layout.are_neighbours(peer, self.id());
+    pub(crate) async fn replicate_to(self: Rc<Self>, peer: NodeNumber) {
+        let is_neighbour = self.layout.are_neighbours(peer, self.number());
         // Clients wait for a neighbour, so it is retried sooner.
         let retry_delay = if is_neighbour {
             self.layout.heartbeat / 8
@@ -47,20 +45,19 @@ impl Node {
     }
 
     /// Sends the next updates that `peer` lacks. Returns whether it has acknowledged them.
-    async fn send_batch(self: &Rc<Self>, peer: HostId) -> bool {
+    async fn send_batch(self: &Rc<Self>, peer: NodeNumber) -> bool {
         let (updates, upto) = self.memory.borrow().peer_table.pending(peer, MAX_BATCH_SIZE);
-        let batch = encode(&UpdateBatch {
+        let request = Request::Replicate(UpdateBatch {
             heartbeat: self.heartbeat_for(peer),
             updates,
         });
 
-        let timeout = if self.layout.are_neighbours(peer, self.id()) {
+        let timeout = if self.layout.are_neighbours(peer, self.number()) {
             self.layout.heartbeat
         } else {
             self.layout.takeover_after / 2
         };
-        let response = self.call(peer, MessageKind::Replicate, batch, timeout).await;
-        let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) else {
+        let Ok(heartbeat) = self.call::<Heartbeat>(peer, &request, timeout).await else {
             return false;
         };
 
@@ -72,18 +69,15 @@ impl Node {
 
     /// Exchanges the full state with `peer`. Both sides keep the newer version of each record. Returns whether the peer
     /// has responded.
-    async fn exchange(self: &Rc<Self>, peer: HostId) -> bool {
+    async fn exchange(self: &Rc<Self>, peer: NodeNumber) -> bool {
         let number = self.memory.borrow_mut().peer_table.start_exchange(peer);
-        let full_state = UpdateBatch {
+        let request = Request::AntiEntropy(UpdateBatch {
             heartbeat: self.heartbeat_for(peer),
-            updates: lock(&self.disk).replica.to_updates(),
-        };
+            updates: self.storage.read().replica.to_updates(),
+        });
 
         let timeout = self.layout.takeover_after / 2;
-        let response = self
-            .call(peer, MessageKind::AntiEntropy, encode(&full_state), timeout)
-            .await;
-        let Some(batch) = response.ok().and_then(|bytes| decode::<UpdateBatch>(&bytes)) else {
+        let Ok(batch) = self.call::<UpdateBatch>(peer, &request, timeout).await else {
             self.memory.borrow_mut().peer_table.abort_exchange(peer);
             return false;
         };

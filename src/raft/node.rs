@@ -1,216 +1,231 @@
-//! Startup and request dispatch of a Raft node.
+//! A Raft node: its start, and the requests of its clients, peers and administrator.
+//!
+//! # Why a stale leader acknowledges nothing
+//!
+//! A leader that is cut off does not know that the others have elected a new one, so being the leader is never enough to
+//! answer a client. Every answer needs a majority, and every majority includes a node that has voted in the later election
+//! and rejects the old term (Raft paper, section 5.4.1).
+//!
+//! * A write is acknowledged only after it has been applied, and openraft applies an entry only once a majority has it on disk.
+//! * A read uses ReadIndex (Raft dissertation, section 6.4): the leader notes its committed index, has a majority confirm that
+//!   it still leads, waits until it has applied that index, and then reads its own copy.
 
-use super::client_requests::{RaftClientService, ReadMode};
-use super::log_store::LogStore;
-use super::messages::PostcardAdapter;
-use super::state_machine::{KvStateMachine, StateMachineOptions};
-use super::state_types::RaftAppliedState;
-use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command};
+use super::node_id::NodeId;
+use super::state_machine::{AppliedState, StateMachine};
+use super::transport::HostTransport;
+use super::type_config::TypeConfig;
 use super::witness;
-use crate::storage::bootstrap::BootstrapFlag;
-use crate::storage::durability_probe::durability_probe;
-use crate::storage::state_types::{EngineTypes, Incarnation};
-use crate::storage::write_queue::WriteQueue;
-use crate::storage::{disk_layout, node_supervisor};
-use openraft::errors::Fatal;
-use openraft::network::{NetSnapshot, RaftNetworkFactory};
+use crate::encoding::{decode, encode};
+use crate::host::{Event, Host, NodeNumber};
+use crate::kv::{ApplyResult, Command, Op, Reply, Response};
+use crate::shared::Shared;
+use bytes::Bytes;
+use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::rt::WatchReceiver;
-use openraft::storage::RaftLogStorage;
-use openraft::{Config, EmptyNode};
-use schism_faults::effect::ElectionFault;
-use schism_openraft_node::founding;
-use schism_openraft_node::leadership::transfer_leadership;
-use schism_openraft_node::membership_changes::handle_reconfigure_request;
-use schism_openraft_node::network::HostNetwork;
-use schism_openraft_node::observer::Observer;
-use schism_run::systems::row_database::Database;
-use schism_scenario::BootstrapPolicy;
-use schism_sim::host::{Host, lock};
-use schism_sim::network::rpc_transport::RpcRequest;
-use schism_trace::postcard_encoding::encode;
-use schism_trace::{HostSet, MessageKind, postcard_encoding, rng};
-use std::collections::BTreeMap;
+use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use openraft::{BasicNode, Raft, ReadPolicy};
+use schism_raft_network::leadership::{responsive_leader, transfer_leadership};
+use schism_raft_network::membership::{MembershipChange, MembershipResult, change_members};
+use schism_raft_network::network::Network;
+use schism_raft_network::{founding, transport};
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::rc::Rc;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
 
-/// The configuration shared by all nodes of a cluster.
-pub struct RaftClusterConfig {
-    /// openraft's configuration.
-    pub config: Arc<Config>,
-    /// The founding members, all of which are voters.
-    pub members: BTreeMap<NodeId, EmptyNode>,
+/// The configuration of a node.
+pub struct Config {
+    /// openraft's configuration, which [`schism_raft_network::config::complete`] has completed.
+    pub raft: Arc<openraft::Config>,
+    /// The network addresses of the first voters, which must be the same on all of them. Only their first start reads this.
+    pub founders: BTreeMap<NodeNumber, String>,
     /// The nodes that vote but serve no clients.
-    pub witnesses: HostSet,
-    /// The method used to serve reads.
-    pub read_mode: ReadMode,
-    /// The options of each node's state machine.
-    pub state_machine: StateMachineOptions,
-    /// The number of obsolete bytes that a node's journal always tolerates without compaction.
-    pub journal_slack_bytes: u32,
-    /// The longest random delay of a storage call.
-    pub storage_delay: Duration,
+    pub witnesses: BTreeSet<NodeNumber>,
+    /// The largest part of a snapshot that one message carries.
+    pub snapshot_chunk_bytes: NonZeroUsize,
 }
 
-/// The state that a node shares with the cluster, which outlives the node's processes.
-#[derive(Clone)]
-pub struct SharedNodeState {
-    /// The option with which the operator starts the node.
-    pub bootstrap: BootstrapFlag,
-    /// The state machine of the most recent process, for inspecting the node from outside.
-    pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
+/// A running node. `M` is its [`StateMachine`], or a wrapper that watches it.
+pub struct Node<H: Host, M: RaftStateMachine<TypeConfig<H>> = StateMachine<H>> {
+    host: H,
+    raft: Raft<TypeConfig<H>, M>,
+    network: Network<HostTransport<H>>,
+    state: Shared<AppliedState>,
+    is_witness: bool,
 }
 
-impl SharedNodeState {
-    /// Creates the state of a node that has never started.
-    pub fn new(policy: BootstrapPolicy) -> SharedNodeState {
-        SharedNodeState {
-            bootstrap: BootstrapFlag::new(policy),
-            applied_state: Arc::default(),
+impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, M> {
+    /// Starts the member `id` on its `log` and its `machine`, whose applied state is `state`. A founder of a new cluster first
+    /// writes the configuration.
+    ///
+    /// # Errors
+    /// Returns an error if the storage fails, or belongs to another node.
+    pub async fn start(
+        host: H,
+        config: &Config,
+        id: NodeId,
+        mut log: impl RaftLogStorage<TypeConfig<H>>,
+        machine: M,
+        state: Shared<AppliedState>,
+    ) -> Result<Self, Box<dyn Error>> {
+        if id.number != host.number() {
+            return Err(format!("the storage belongs to {}, and not to {}", id.number, host.number()).into());
         }
-    }
-}
 
-/// A running Raft node.
-pub struct RaftNode<M: StateMachine> {
-    host: Host,
-    network: HostNetwork<PostcardAdapter>,
-    raft: Raft<M>,
-    service: RaftClientService<M>,
-    witnesses: HostSet,
-}
+        let founder = |(number, address): (&NodeNumber, &String)| (NodeId::founder(*number), BasicNode::new(address));
+        let founders = config.founders.iter().map(founder).collect();
+        let campaigns = founding::write_first_entry(&mut log, &id, founders).await?;
 
-/// Starts a node from the state on its disk.
-///
-/// # Errors
-/// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
-// If this were public, the build of the unit tests would compile openraft a second time.
-pub(crate) async fn start_node(
-    config: &RaftClusterConfig,
-    host: &Host,
-    shared: &SharedNodeState,
-) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
-    let database = Database::open_with_slack(host.disk(), TypeConfig::FORMAT, config.journal_slack_bytes)?;
-    let (mut persistent, applied) = disk_layout::load_node_state(&database)?;
-    let incarnation = shared
-        .bootstrap
-        .load_or_create_incarnation(host, &database, &mut persistent)?;
+        let network = Network::new(HostTransport::new(host.clone(), config.snapshot_chunk_bytes));
+        let raft = Raft::new(id, config.raft.clone(), network.clone(), log, machine).await?;
+        if campaigns {
+            raft.trigger().elect(false).await?;
+        }
+        host.spawn(network.clone().probe_quorum(raft.clone()));
 
-    let persistent = Arc::new(Mutex::new(persistent));
-    let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
-    let log = LogStore::new(persistent.clone(), queue.clone());
-    let machine = KvStateMachine::new(host.clone(), applied, persistent, queue).with_options(config.state_machine);
-    let store = machine.shared_state();
-    *lock(&shared.applied_state) = Some(store.clone());
+        let is_witness = config.witnesses.contains(&id.number);
+        if is_witness {
+            host.spawn(witness::hand_over_leadership(host.clone(), raft.clone(), config.witnesses.clone()));
+        }
 
-    let network = HostNetwork::new(host.clone(), PostcardAdapter);
-    let raft = start_raft(config, host, incarnation, network.clone(), log, machine).await?;
-    host.spawn(network.probe_quorum(raft.clone()));
-
-    let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
-    Ok(Rc::new(RaftNode::new(config, host.clone(), raft, service)))
-}
-
-/// Starts Raft on the given network and storage, and records the storage calls. A founding member of a new
-/// cluster first writes its configuration.
-///
-/// # Errors
-/// Returns an error if Raft fails to start or the cluster cannot be initialized.
-pub async fn start_raft<M: StateMachine>(
-    config: &RaftClusterConfig,
-    host: &Host,
-    incarnation: Incarnation,
-    network: impl RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = Vec<u8>>>,
-    log: impl RaftLogStorage<TypeConfig>,
-    machine: M,
-) -> Result<Raft<M>, Box<dyn Error>> {
-    let id = NodeId {
-        host: host.id(),
-        incarnation,
-    };
-
-    let observer = observer(host).with_storage_delay(config.storage_delay);
-    let mut log = observer.wrap_log(log).without_disk_faults();
-    let machine = observer
-        .wrap_state_machine(machine)
-        .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
-
-    let campaigns = founding::write_first_entry(&mut log, &id, config.members.clone()).await?;
-    let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
-    if campaigns {
-        raft.trigger().elect(false).await?;
-    }
-    Ok(raft)
-}
-
-fn observer(host: &Host) -> Observer<TypeConfig> {
-    Observer::new(host.clone(), |id: &NodeId| id.host)
-        .with_entry_hash(postcard_encoding::hash)
-        .with_request_ids(|entry: &Entry| entry_command(entry).map(|command| command.request_id))
-}
-
-impl<M: StateMachine> RaftNode<M> {
-    /// Creates a node from a Raft instance and its client service.
-    pub fn new(config: &RaftClusterConfig, host: Host, raft: Raft<M>, service: RaftClientService<M>) -> Self {
-        let network = HostNetwork::new(host.clone(), PostcardAdapter);
-        RaftNode {
+        Ok(Node {
             host,
-            network,
             raft,
-            service,
-            witnesses: config.witnesses,
+            network,
+            state,
+            is_witness,
+        })
+    }
+
+    /// Executes a client's command. Without a majority, this may wait for as long as the partition lasts.
+    pub async fn execute(&self, command: Command) -> Reply {
+        if !self.serves_clients() {
+            return Reply::Refused { leader: self.leader() };
+        }
+
+        let request_id = command.request_id;
+        let key = command.key.clone();
+        // openraft's futures are kilobytes in size. They are boxed so that moving the enclosing future is cheap.
+        let reply = match command.op {
+            Op::Get => Box::pin(self.read(&key)).await,
+            Op::Put(..) | Op::Delete(_) => Box::pin(self.write(command)).await,
+        };
+
+        if let Reply::Done { term, .. } = reply {
+            let key = &key;
+            self.host.report(Event::Acknowledged { request_id, key, term });
+        }
+        reply
+    }
+
+    /// Appends `command` to the log, and waits until it is committed and applied.
+    async fn write(&self, command: Command) -> Reply {
+        let written = match self.raft.client_write(command).await {
+            Ok(written) => written,
+            // Only this error means that the command was not appended. `RaftError::forward_to_leader` also matches an
+            // entry that was discarded here, which another node may still hold and a later leader may commit.
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => return refusal(forward.leader_id),
+            Err(_) => return Reply::Unknown,
+        };
+
+        match written.data {
+            Some(ApplyResult::Fresh(response) | ApplyResult::Repeated(response)) => Reply::Done {
+                response,
+                node: self.host.number(),
+                term: written.log_id.leader_id.term,
+            },
+            Some(ApplyResult::SessionExpired { newest_session }) => Reply::SessionExpired { newest_session },
+            Some(ApplyResult::Stale) | None => Reply::Unknown,
         }
     }
 
-    fn is_witness(&self) -> bool {
-        self.witnesses.contains(self.host.id())
+    /// Reads `key` once a majority has confirmed that this node leads.
+    async fn read(&self, key: &[u8]) -> Reply {
+        match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
+            Ok(_) => self.read_applied(key),
+            // A read has no side effects, so it is always safe to refuse.
+            Err(error) => refusal(error.forward_to_leader().and_then(|forward| forward.leader_id)),
+        }
+    }
+
+    /// Reads `key` from this node's own copy, without asking any other. The value may be arbitrarily stale.
+    pub fn read_applied(&self, key: &[u8]) -> Reply {
+        let value = self.state.read().store.values().get(key).cloned();
+        Reply::Done {
+            response: Response::Value(value),
+            node: self.host.number(),
+            term: self.raft.metrics().borrow_watched().current_term,
+        }
+    }
+
+    /// Returns the ID of a new session, or `None` if this node cannot commit an entry. The ID is the index of that entry, so it
+    /// is higher than any that an earlier call has returned, on whichever node.
+    pub async fn open_session(&self) -> Option<u64> {
+        let without_effect = Command {
+            request_id: None,
+            key: Bytes::new(),
+            op: Op::Get,
+        };
+        let written = self.raft.client_write(without_effect).await.ok()?;
+        Some(written.log_id.index)
+    }
+
+    /// Returns whether this node votes but serves no clients.
+    pub fn is_witness(&self) -> bool {
+        self.is_witness
+    }
+
+    /// Returns whether this node takes itself for the leader, and is no witness.
+    pub fn serves_clients(&self) -> bool {
+        !self.is_witness && self.raft.as_leader().is_ok()
+    }
+
+    /// Returns the leader that this node follows, unless that has been silent for an election timeout.
+    pub fn leader(&self) -> Option<NodeNumber> {
+        responsive_leader(&self.raft).map(|leader| leader.number)
+    }
+
+    /// Handles a request from the node `from`, and returns the response. Returns `None` if the request is malformed, or if this
+    /// node has stopped.
+    pub async fn handle(&self, from: NodeNumber, request: &[u8]) -> Option<Vec<u8>> {
+        let response = self.network.handle(&self.raft, from, decode(request)?).await?;
+        if matches!(response, transport::Response::Snapshot(_)) {
+            self.network.transport().discard_complete_snapshot();
+        }
+        Some(encode(&response))
+    }
+
+    /// Makes one attempt at a change of members. `address_of` returns the network address of each.
+    pub async fn change_members(
+        &self,
+        change: MembershipChange<NodeNumber>,
+        address_of: impl Fn(NodeNumber) -> String,
+    ) -> MembershipResult<NodeNumber> {
+        let node_of = |id: &NodeId| BasicNode::new(address_of(id.number));
+        Box::pin(change_members(&self.network, &self.raft, change, &node_of)).await
+    }
+
+    /// Asks `successor` to take over, if this node leads and that one votes.
+    pub async fn transfer_leadership(&self, successor: NodeNumber) {
+        transfer_leadership(self.network.transport(), &self.raft, successor).await;
+    }
+
+    /// Returns openraft's handle, for its metrics and its shutdown.
+    pub fn raft(&self) -> &Raft<TypeConfig<H>, M> {
+        &self.raft
+    }
+
+    /// Waits until openraft has stopped, which it does when the storage fails, and returns the reason.
+    pub async fn wait_for_failure(&self) -> Fatal<TypeConfig<H>> {
+        let mut metrics = self.raft.metrics();
+        while metrics.changed().await.is_ok() {}
+        let running_state = metrics.borrow_watched().running_state.clone();
+        running_state.err().unwrap_or(Fatal::Stopped)
     }
 }
 
-impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
-    const HAS_ELECTION_FAULTS: bool = true;
-
-    async fn apply_election_fault(&self, fault: ElectionFault) {
-        match fault {
-            // Skip the pre-vote, which openraft does not start if it has recently heard from a leader. This fails only if
-            // openraft has stopped.
-            ElectionFault::Timeout => drop(self.raft.trigger().elect(false).await),
-            ElectionFault::Transfer(successor) => transfer_leadership(&PostcardAdapter, &self.raft, successor).await,
-        }
-    }
-
-    fn spawn_tasks(self: &Rc<Self>) {
-        if self.is_witness() {
-            let task = witness::hand_over_leadership(self.host.clone(), self.raft.clone(), self.witnesses);
-            self.host.spawn(task);
-        }
-    }
-
-    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
-        // openraft's futures are kilobytes in size. Box them so that moving the enclosing future is cheap.
-        match incoming.kind {
-            MessageKind::Request if self.is_witness() => Some(encode(&self.service.redirect())),
-            MessageKind::Request => self.service.handle_request(&incoming.payload).await,
-            MessageKind::Members => {
-                let response = handle_reconfigure_request(&self.network, &self.raft, &incoming.payload);
-                Box::pin(response).await
-            }
-            _ => self.network.handle_rpc(&self.raft, &incoming).await,
-        }
-    }
-
-    /// Records the node's role and configuration until openraft has stopped, which it does when its storage fails.
-    async fn wait_for_storage_failure(&self) {
-        observer(&self.host).watch(&self.raft).await;
-
-        if let Err(Fatal::StorageError(error)) = &self.raft.metrics().borrow_watched().running_state {
-            self.host.record_failure(error);
-        }
-    }
-
-    async fn shutdown(&self) {
-        // openraft has already stopped; wait for its tasks to exit.
-        let _ = self.raft.shutdown().await;
+fn refusal(leader: Option<NodeId>) -> Reply {
+    Reply::Refused {
+        leader: leader.map(|leader| leader.number),
     }
 }

@@ -1,123 +1,136 @@
-//! openraft's state machine for the key-value store. Reads are served from memory, and writes are made durable through
-//! a [`WriteQueue`].
+//! openraft's state machine: applies committed entries to the key-value map, and builds and installs snapshots.
+//!
+//! The map is only in memory. A snapshot is its durable copy, which lets the node purge the entries that it covers.
 
-use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot};
-use super::type_config::{
-    Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_command, log_position,
-};
-use crate::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
-use crate::storage::state_fields::describe_applied_state;
-use crate::storage::write_queue::WriteQueue;
+use super::log_store::{Change, RaftState, StoredSnapshot, entry_size};
+use super::type_config::{Entry, LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::encoding::{decode, encode};
+use crate::host::{EntryId, Event, Host};
+use crate::kv::{ApplyResult, KvStore};
+use crate::shared::Shared;
+use crate::storage::Storage;
+use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::{OptionalSend, RaftSnapshotBuilder};
-use schism_sim::host::{Host, lock};
-use schism_trace::EventKind;
-use schism_trace::kv::Command;
+use openraft::{LogIdOptionExt, OptionalSend, RaftSnapshotBuilder};
+use serde::{Deserialize, Serialize};
 use std::io;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex};
 
-/// The largest number of applied commands that are written to disk together.
-const MAX_APPLY_BATCH: usize = 64;
+/// The size up to which a snapshot is cheap enough to build whenever openraft asks for one.
+const SMALL_SNAPSHOT_BYTES: usize = 64 << 10;
 
-/// The options of a [`KvStateMachine`].
-#[derive(Debug, Clone, Copy)]
-pub struct StateMachineOptions {
-    /// The number of client sessions to keep, which must be the same on every node.
-    pub max_sessions: NonZeroUsize,
-    /// The number of applied commands to batch before they are written to disk, so that most commits touch fewer rows.
-    pub apply_batch: usize,
+/// The state that results from applying the log up to some entry. A snapshot holds all of it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct AppliedState {
+    /// The values and the sessions. Without the sessions, a node that installs a snapshot would apply a retry twice.
+    pub store: KvStore,
+    /// The last entry that was applied.
+    pub applied: Option<LogId>,
+    /// The membership as of that entry.
+    pub membership: StoredMembership,
 }
 
-impl StateMachineOptions {
-    /// Creates the options of a node that builds a snapshot every `snapshot_entries` entries. It writes its state at least
-    /// once in between.
-    pub fn new(snapshot_entries: u64, max_sessions: NonZeroUsize) -> StateMachineOptions {
-        let apply_batch = (snapshot_entries as usize / 2).clamp(1, MAX_APPLY_BATCH);
-        StateMachineOptions {
-            max_sessions,
-            apply_batch,
-        }
+impl AppliedState {
+    fn from_snapshot(data: &[u8]) -> io::Result<AppliedState> {
+        decode(data).ok_or_else(|| io::Error::other("the snapshot cannot be decoded"))
     }
 }
 
-impl Default for StateMachineOptions {
-    fn default() -> StateMachineOptions {
-        StateMachineOptions {
-            max_sessions: DEFAULT_MAX_SESSIONS,
-            apply_batch: MAX_APPLY_BATCH,
-        }
-    }
-}
-
-/// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
-/// [`RaftPersistentState`].
+/// openraft's state machine.
 #[derive(Clone)]
-pub struct KvStateMachine {
-    host: Host,
-    machine: Arc<Mutex<RaftAppliedState>>,
-    persistent: Arc<Mutex<RaftPersistentState>>,
-    queue: WriteQueue<RaftStateChange>,
-    /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
-    unwritten: Arc<Mutex<RaftApplyEffects>>,
-    options: StateMachineOptions,
+pub struct StateMachine<H> {
+    host: H,
+    state: Shared<AppliedState>,
+    storage: Storage<H, RaftState>,
+    max_sessions: NonZeroUsize,
+    /// The size of the entries that were applied since the last snapshot.
+    applied_bytes: usize,
 }
 
-impl KvStateMachine {
-    /// Creates a state machine with the initial state `machine`, which writes its changes to `queue`.
-    pub fn new(
-        host: Host,
-        machine: RaftAppliedState,
-        persistent: Arc<Mutex<RaftPersistentState>>,
-        queue: WriteQueue<RaftStateChange>,
-    ) -> KvStateMachine {
-        KvStateMachine {
-            host,
-            machine: Arc::new(Mutex::new(machine)),
-            persistent,
-            queue,
-            unwritten: Arc::default(),
-            options: StateMachineOptions::default(),
-        }
-    }
-
-    /// Replaces the default options.
-    pub fn with_options(self, options: StateMachineOptions) -> KvStateMachine {
-        KvStateMachine { options, ..self }
-    }
-
-    /// Returns a shared handle to the applied state, for serving reads.
-    pub fn shared_state(&self) -> Arc<Mutex<RaftAppliedState>> {
-        self.machine.clone()
-    }
-
-    /// Applies each entry with `apply`, and passes the result to the client that waits for it, if any.
+impl<H: Host> StateMachine<H> {
+    /// Creates a state machine from the snapshot in `storage`. openraft then applies the committed entries that follow.
+    /// `max_sessions` must be the same on every node, and at every start.
     ///
     /// # Errors
-    /// Returns an error if the entries cannot be read.
-    pub async fn apply_with(
-        &self,
-        mut entries: impl Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
-        apply: impl Fn(&mut RaftAppliedState, Entry, &mut RaftApplyEffects) -> Option<ApplyResult>,
-    ) -> io::Result<()> {
-        while let Some((entry, responder)) = entries.try_next().await? {
-            let command = entry_command(&entry);
-            let position = log_position(&entry.log_id);
+    /// Returns an error if the snapshot cannot be decoded.
+    pub fn new(host: H, storage: Storage<H, RaftState>, max_sessions: NonZeroUsize) -> io::Result<StateMachine<H>> {
+        let state = match &storage.read().snapshot {
+            Some(snapshot) => AppliedState::from_snapshot(&snapshot.data)?,
+            None => AppliedState::default(),
+        };
 
-            let mut effects = RaftApplyEffects::default();
-            let result = apply(&mut lock(&self.machine), entry, &mut effects);
-            self.buffer_effects(effects);
+        Ok(StateMachine {
+            host,
+            state: Shared::new(state),
+            storage,
+            max_sessions,
+            applied_bytes: 0,
+        })
+    }
 
-            let was_executed = matches!(result, Some(ApplyResult::Fresh(_)));
-            if was_executed && let Some(Command { request_id, op }) = command {
-                self.host.record(EventKind::Apply {
-                    request_id,
-                    key: op.key(),
-                    entry: Some(position),
-                });
+    /// Returns a handle to the applied state, from which reads are served.
+    pub fn state(&self) -> Shared<AppliedState> {
+        self.state.clone()
+    }
+
+    fn apply_entry(&self, entry: Entry) -> Option<ApplyResult> {
+        let log_id = entry.log_id;
+        let mut state = self.state.lock();
+        assert!(state.applied.next_index() <= log_id.index, "no entry should be applied twice");
+        state.applied = Some(log_id);
+
+        let command = match entry.payload {
+            Payload::Normal(command) => command,
+            Payload::Blank => return None,
+            Payload::Membership(membership) => {
+                state.membership = StoredMembership::new(Some(log_id), membership);
+                return None;
             }
+        };
 
+        let result = state.store.apply(&command, self.max_sessions);
+        if matches!(result, ApplyResult::Fresh(_)) {
+            let entry = EntryId {
+                term: log_id.leader_id.term,
+                leader: log_id.leader_id.node_id.number,
+                index: log_id.index,
+            };
+            self.host.report(Event::Applied {
+                request_id: command.request_id,
+                key: &command.key,
+                entry: Some(entry),
+            });
+        }
+        Some(result)
+    }
+
+    /// Stores the latest snapshot, and waits until it is durable, because openraft next purges the entries that it covers.
+    async fn save_snapshot(&self, meta: SnapshotMeta, data: Bytes) -> io::Result<()> {
+        let snapshot = StoredSnapshot { meta, data };
+        self.storage.update(Change::Snapshot(Box::new(snapshot)));
+        self.storage.flushed().await
+    }
+}
+
+impl<H: Host> RaftStateMachine<TypeConfig<H>> for StateMachine<H> {
+    type SnapshotData = Bytes;
+    type SnapshotBuilder = StateMachine<H>;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let state = self.state.read();
+        Ok((state.applied, state.membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig<H>>>> + Unpin + OptionalSend,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            self.applied_bytes += entry_size(&entry);
+            let result = self.apply_entry(entry);
+
+            // Only the leader that appended the entry has a client that waits for it.
             if let Some(responder) = responder {
                 responder.send(result);
             }
@@ -125,104 +138,53 @@ impl KvStateMachine {
         Ok(())
     }
 
-    /// Buffers the effects of applied entries for a later write. If the node crashes before that write, it reapplies
-    /// the entries from the log.
-    fn buffer_effects(&self, effects: RaftApplyEffects) {
-        let mut unwritten = lock(&self.unwritten);
-        unwritten.extend(effects);
-
-        // Each command updates one session.
-        if unwritten.sessions.len() >= self.options.apply_batch {
-            self.queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
-        }
-    }
-
-    /// Stores `snapshot` as the latest snapshot and waits until it is durable. The wait is needed because openraft next
-    /// purges the log entries that the snapshot covers.
-    ///
-    /// # Errors
-    /// Returns an error if the write fails.
-    pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
-        lock(&self.persistent).snapshot = Some(snapshot.clone());
-        self.persist_with_snapshot([RaftStateChange::Snapshot(snapshot)]).await
-    }
-
-    /// Replaces the applied state with the state from an installed snapshot. The state and the snapshot become durable
-    /// in the same commit.
-    ///
-    /// # Errors
-    /// Returns an error if the write fails.
-    pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> io::Result<()> {
-        lock(&self.machine).clone_from(&machine);
-        lock(&self.persistent).snapshot = Some(snapshot.clone());
-
-        self.persist_with_snapshot([
-            RaftStateChange::ReplaceState(Box::new(machine)),
-            RaftStateChange::Snapshot(snapshot),
-        ])
-        .await
-    }
-
-    /// Writes the changes for a snapshot and waits until they are durable.
-    ///
-    /// # Errors
-    /// Returns an error if the write fails.
-    pub async fn persist_with_snapshot(&self, changes: impl IntoIterator<Item = RaftStateChange>) -> io::Result<()> {
-        // Write the buffered effects first, because their entries are purged from the log after the snapshot.
-        let unwritten = std::mem::take(&mut *lock(&self.unwritten));
-        self.queue.push(RaftStateChange::Apply(unwritten));
-        for change in changes {
-            self.queue.push(change);
+    /// openraft asks for a snapshot after a fixed number of entries. A large one is put off until the log has grown by its
+    /// size, so that snapshots take a bounded share of the disk's bandwidth (Raft dissertation, section 5.1.2).
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<StateMachine<H>> {
+        let snapshot_bytes = self.storage.read().snapshot.as_ref().map_or(0, |last| last.data.len());
+        let is_due = snapshot_bytes <= self.applied_bytes.max(SMALL_SNAPSHOT_BYTES);
+        if !force && !is_due {
+            return None;
         }
 
-        self.queue.flushed().await
-    }
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for KvStateMachine {
-    type SnapshotData = Vec<u8>;
-
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let snapshot = lock(&self.machine).snapshot().map_err(io::Error::other)?;
-        self.save_snapshot(snapshot.clone()).await?;
-        describe_applied_state::<TypeConfig>(&self.host, snapshot.data.clone());
-        Ok(snapshot.into())
-    }
-}
-
-impl RaftStateMachine<TypeConfig> for KvStateMachine {
-    type SnapshotData = Vec<u8>;
-    type SnapshotBuilder = KvStateMachine;
-
-    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let machine = lock(&self.machine);
-        Ok((machine.applied, machine.membership.clone()))
+        self.applied_bytes = 0;
+        Some(self.clone())
     }
 
-    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
-    where
-        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
-    {
-        self.apply_with(entries, |state, entry, effects| {
-            state.apply(entry, self.options.max_sessions, effects)
-        })
-        .await
-    }
-
-    async fn get_snapshot_builder(&mut self) -> KvStateMachine {
+    async fn get_snapshot_builder(&mut self) -> StateMachine<H> {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
-        let snapshot = StoredSnapshot {
-            meta: meta.clone(),
-            data,
-        };
-        let machine = snapshot.decode_state().map_err(io::Error::other)?;
-        self.replace_state(machine, snapshot).await
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Bytes) -> io::Result<()> {
+        let state = AppliedState::from_snapshot(&data)?;
+        assert_eq!(state.applied, meta.last_log_id, "a snapshot should match its metadata");
+
+        *self.state.lock() = state;
+        self.applied_bytes = 0;
+        self.save_snapshot(meta.clone(), data).await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(lock(&self.persistent).snapshot.clone().map(Snapshot::from))
+        let stored = self.storage.read().snapshot.clone();
+        Ok(stored.map(|StoredSnapshot { meta, data }| Snapshot { meta, snapshot: data }))
+    }
+}
+
+impl<H: Host> RaftSnapshotBuilder<TypeConfig<H>> for StateMachine<H> {
+    type SnapshotData = Bytes;
+
+    /// Nothing is awaited between reading the state and queueing its copy, so a snapshot never replaces a newer one.
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let (meta, data) = {
+            let state = self.state.read();
+            let meta = SnapshotMeta {
+                last_log_id: state.applied,
+                last_membership: state.membership.clone(),
+            };
+            (meta, Bytes::from(encode(&*state)))
+        };
+
+        self.save_snapshot(meta.clone(), data.clone()).await?;
+        Ok(Snapshot { meta, snapshot: data })
     }
 }

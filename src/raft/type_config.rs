@@ -1,67 +1,98 @@
 //! openraft's type parameters, and the types that follow from them.
 
-use super::runtime::HostRuntime;
-use crate::kv::ApplyResult;
-use openraft::errors::RPCError;
-use openraft::storage::RaftStateMachine;
-use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
-use openraft::{EmptyNode, EntryPayload};
-use schism_openraft_node::observer::ObservedStateMachine;
-use schism_trace::kv::Command;
-use schism_trace::{HostId, LogPosition};
+use super::node_id::NodeId;
+use crate::host::Host;
+use crate::kv::{ApplyResult, Command};
+use bytes::Bytes;
+use openraft::impls::{self, BasicNode, leader_id_adv};
+use openraft::vote::RaftLeaderId;
+use openraft::{OptionalSend, RaftTypeConfig};
+use std::cmp::Ordering;
+use std::fmt;
+use std::marker::PhantomData;
 
-pub use super::node_id::NodeId;
-
-openraft::declare_raft_types!(
-    /// The store's Raft types. The response to membership and blank entries is `None`.
-    pub TypeConfig:
-        D = Command,
-        R = Option<ApplyResult>,
-        NodeId = NodeId,
-        Node = EmptyNode,
-        AsyncRuntime = HostRuntime,
-);
-
-/// A state machine for the store. Injected bugs replace the correct one.
-pub trait StateMachine: RaftStateMachine<TypeConfig, SnapshotData = Vec<u8>> {}
-
-impl<M: RaftStateMachine<TypeConfig, SnapshotData = Vec<u8>>> StateMachine for M {}
-
-/// A running Raft node with the state machine `M`.
-pub type Raft<M> = openraft::Raft<TypeConfig, ObservedStateMachine<TypeConfig, M, Vec<u8>>>;
-/// A log entry.
-pub type Entry = EntryOf<TypeConfig>;
+/// A leader or a candidate, and its term.
+pub type LeaderId = leader_id_adv::LeaderId<u64, NodeId>;
+type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 /// The ID of a log entry: its leader and its index.
-pub type LogId = LogIdOf<TypeConfig>;
+pub type LogId = openraft::LogId<CommittedLeaderId>;
 /// A node's vote, and whether a quorum has granted it.
-pub type Vote = VoteOf<TypeConfig>;
+pub type Vote = impls::Vote<LeaderId>;
+/// The voters and the learners, each with its network address.
+pub type Membership = impls::Membership<NodeId, BasicNode>;
+/// A client's command, new members, or nothing.
+pub type Payload = impls::EntryPayload<Command, Membership>;
+/// A log entry.
+pub type Entry = impls::Entry<CommittedLeaderId, Payload>;
 /// A membership and the ID of its entry.
-pub type StoredMembership = StoredMembershipOf<TypeConfig>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 /// The last entry and the membership that a snapshot covers.
-pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
-/// An encoded snapshot with its metadata.
-pub type Snapshot = SnapshotOf<TypeConfig, Vec<u8>>;
-/// The result of an RPC: the peer's response or an error.
-pub type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
+pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, Membership>;
+/// An encoded [`AppliedState`](super::state_machine::AppliedState) with its metadata.
+pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, Bytes>;
 
-/// Returns the command in `entry`, or `None` for blank entries and membership changes.
-pub fn entry_command(entry: &Entry) -> Option<Command> {
-    match entry.payload {
-        EntryPayload::Normal(command) => Some(command),
-        EntryPayload::Blank | EntryPayload::Membership(_) => None,
+/// The store's Raft types on the host `H`. `openraft::declare_raft_types!` would write all of this, but takes no type parameter.
+pub struct TypeConfig<H>(PhantomData<H>);
+
+impl<H: Host> RaftTypeConfig for TypeConfig<H> {
+    type D = Command;
+    /// `None` for an entry that holds no command.
+    type R = Option<ApplyResult>;
+    type NodeId = NodeId;
+    type AsyncRuntime = H::Runtime;
+
+    // These are openraft's defaults.
+    type Node = BasicNode;
+    type Term = u64;
+    type LeaderId = LeaderId;
+    type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = impls::ChangeMembers<NodeId, BasicNode>;
+    type Payload = Payload;
+    type Entry = Entry;
+    type Responder<T: OptionalSend + 'static> = impls::ProgressResponder<Self, T>;
+    type Batch<T: OptionalSend + 'static> = impls::InlineBatch<T>;
+    type ErrorSource = impls::BoxedErrorSource;
+}
+
+// openraft requires these traits. If they were derived, they would require the same of `H`.
+
+impl<H> fmt::Debug for TypeConfig<H> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TypeConfig")
     }
 }
 
-/// Returns the host on which a member runs.
-pub fn host_id(node: NodeId) -> HostId {
-    node.host
+impl<H> Default for TypeConfig<H> {
+    fn default() -> Self {
+        TypeConfig(PhantomData)
+    }
 }
 
-/// Converts a log ID to a position in the trace.
-pub fn log_position(log_id: &LogId) -> LogPosition {
-    LogPosition {
-        term: log_id.leader_id.term,
-        leader: log_id.leader_id.node_id.host,
-        index: log_id.index,
+impl<H> Clone for TypeConfig<H> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<H> Copy for TypeConfig<H> {}
+
+impl<H> PartialEq for TypeConfig<H> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl<H> Eq for TypeConfig<H> {}
+
+impl<H> PartialOrd for TypeConfig<H> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<H> Ord for TypeConfig<H> {
+    fn cmp(&self, _: &Self) -> Ordering {
+        Ordering::Equal
     }
 }

@@ -9,7 +9,7 @@ use openraft::{Raft, ReadPolicy};
 use proptest::strategy::Strategy;
 use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
-use schism_openraft_node::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use send_wrapper::SendWrapper;
 use std::error::Error;
 use std::fmt::Debug;

@@ -10,7 +10,7 @@ use schism_checks::CheckName;
 use schism_checks::history::History;
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::verify::CertificateError;
-use schism_openraft_node::settings::max_round_trip;
+use schism_raft_network::config::max_round_trip;
 use schism_run::systems::client_protocol::{ClientReply, send_reconfigure};
 use schism_run::systems::registry::SystemInstance;
 use schism_run::systems::{

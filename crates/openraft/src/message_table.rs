@@ -6,27 +6,27 @@
 use crate::application::{Application, SnapshotData};
 use crate::disk::Disk;
 use crate::run_state::RunState;
-use openraft::type_config::alias::{NodeIdOf, NodeOf};
-use schism_openraft_node::network::{NetworkAdapter, Request, RequestOf, Response};
-use schism_sim::host::current_host;
+use openraft::type_config::alias::{NodeIdOf, SnapshotMetaOf};
+use schism_raft_network::transport::{Assembly, CallError, Request, RequestOf, Response, Rpc, Transport};
+use schism_sim::host::Host;
+use schism_sim::network::rpc_transport::RpcError;
 use schism_trace::postcard_encoding::{decode, encode};
 use schism_trace::{HostId, MessageKind};
 use send_wrapper::SendWrapper;
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The messages of a run.
 pub(crate) struct MessageTable<A: Application>(SendWrapper<Rc<Messages<A>>>);
 
 struct Messages<A: Application> {
     run: Rc<RunState<A>>,
-    /// A snapshot is removed when it is received.
-    requests: RefCell<Vec<Option<AddressedRequest<A>>>>,
+    requests: RefCell<Vec<RequestOf<TableTransport<A>>>>,
     responses: RefCell<Vec<Response<A::Config>>>,
-    ids: RefCell<Vec<NodeIdOf<A::Config>>>,
+    /// A snapshot cannot be copied, so it is removed when it is received.
+    snapshots: RefCell<Vec<Option<SnapshotData<A>>>>,
 }
-
-type AddressedRequest<A> = (NodeIdOf<<A as Application>::Config>, RequestOf<MessageTable<A>>);
 
 impl<A: Application> Clone for MessageTable<A> {
     fn clone(&self) -> Self {
@@ -40,80 +40,106 @@ impl<A: Application> MessageTable<A> {
             run,
             requests: RefCell::default(),
             responses: RefCell::default(),
-            ids: RefCell::default(),
+            snapshots: RefCell::default(),
         };
         MessageTable(SendWrapper::new(Rc::new(messages)))
     }
 
-    /// Returns a copy of a request, because the network may deliver it again. A snapshot cannot be copied.
-    fn receive(&self, number: usize) -> Option<AddressedRequest<A>> {
-        let mut requests = self.0.requests.borrow_mut();
-        let (recipient, request) = requests[number].as_ref()?;
+    /// Returns the transport of the node on `host`.
+    pub(crate) fn transport(&self, host: Host) -> TableTransport<A> {
+        TableTransport {
+            messages: self.clone(),
+            host,
+        }
+    }
 
-        let copy = match request {
-            Request::Append(request) => Request::Append(request.clone()),
-            Request::Vote(request) => Request::Vote(request.clone()),
-            Request::PreVote(request) => Request::PreVote(request.clone()),
-            Request::Transfer(request) => Request::Transfer(request.clone()),
-            Request::Snapshot(..) => return requests[number].take(),
-        };
-        Some((recipient.clone(), copy))
+    /// Returns a copy of the request that `payload` stands for, because the network may deliver it again.
+    pub(crate) fn request(&self, payload: &[u8]) -> Option<RequestOf<TableTransport<A>>> {
+        look_up(&self.0.requests, payload)
+    }
+
+    /// Returns the payload that stands for `response`.
+    pub(crate) fn insert_response(&self, response: Response<A::Config>) -> Vec<u8> {
+        encode(&insert(&self.0.responses, response))
     }
 }
 
-impl<A: Application> NetworkAdapter for MessageTable<A> {
+/// The transport of one node.
+pub(crate) struct TableTransport<A: Application> {
+    messages: MessageTable<A>,
+    host: Host,
+}
+
+impl<A: Application> Clone for TableTransport<A> {
+    fn clone(&self) -> Self {
+        self.messages.transport(self.host.clone())
+    }
+}
+
+impl<A: Application> Transport for TableTransport<A> {
     type Config = A::Config;
+    type Address = HostId;
     type SnapshotData = SnapshotData<A>;
+    /// The number of a whole snapshot in the table.
+    type Chunk = usize;
 
-    fn host(&self, id: &NodeIdOf<A::Config>) -> HostId {
-        self.0.run.members.host(id)
+    fn local_address(&self) -> HostId {
+        self.host.id()
     }
 
-    fn node(&self, id: &NodeIdOf<A::Config>) -> NodeOf<A::Config> {
-        self.0.run.members.node(id)
+    fn address(&self, id: &NodeIdOf<A::Config>) -> HostId {
+        self.messages.0.run.members.host(id)
     }
 
-    fn encode_request(&self, recipient: &NodeIdOf<A::Config>, request: RequestOf<Self>) -> Vec<u8> {
-        insert(&self.0.requests, Some((recipient.clone(), request)))
+    async fn call(
+        &self,
+        to: HostId,
+        request: RequestOf<Self>,
+        timeout: Duration,
+    ) -> Result<Response<A::Config>, CallError> {
+        let kind = match &request {
+            Request::Raft { rpc, .. } => match rpc {
+                Rpc::Append(_) => MessageKind::AppendEntries,
+                Rpc::Vote(_) | Rpc::PreVote(_) => MessageKind::Vote,
+                Rpc::Snapshot(..) => MessageKind::InstallSnapshot,
+                Rpc::Transfer(_) => MessageKind::Other,
+            },
+            Request::Identify | Request::Probe => MessageKind::Other,
+        };
+        let payload = encode(&insert(&self.messages.0.requests, request));
+
+        match self.host.transport().call(to, kind, payload, timeout, None).await {
+            Ok(payload) => look_up(&self.messages.0.responses, &payload).ok_or(CallError::NoResponse),
+            Err(RpcError::NotSent) => Err(CallError::NotSent),
+            Err(RpcError::Deadline | RpcError::Broken) => Err(CallError::NoResponse),
+        }
     }
 
-    async fn decode_request(&self, _kind: MessageKind, payload: &[u8]) -> Option<AddressedRequest<A>> {
-        let (recipient, request) = self.receive(decode(payload)?)?;
-        let Request::Snapshot(vote, mut snapshot) = request else {
-            return Some((recipient, request));
+    fn split_snapshot(&self, data: SnapshotData<A>) -> Vec<usize> {
+        vec![insert(&self.messages.0.snapshots, Some(data))]
+    }
+
+    async fn assemble_snapshot(&self, _: &SnapshotMetaOf<A::Config>, number: usize) -> Assembly<SnapshotData<A>> {
+        let Some(data) = self.messages.0.snapshots.borrow_mut()[number].take() else {
+            return Assembly::Failed;
         };
 
-        let disk = Disk::new(&current_host());
-        let received = self.0.run.application.receive_snapshot(&disk, snapshot.snapshot).await;
-        snapshot.snapshot = received
-            .inspect_err(|error| tracing::warn!("`receive_snapshot` has failed: {error}"))
-            .ok()?;
-        Some((recipient, Request::Snapshot(vote, snapshot)))
-    }
-
-    fn encode_response(&self, response: Response<A::Config>) -> Vec<u8> {
-        insert(&self.0.responses, response)
-    }
-
-    fn decode_response(&self, _kind: MessageKind, payload: &[u8]) -> Option<Response<A::Config>> {
-        look_up(&self.0.responses, payload)
-    }
-
-    fn encode_id(&self, id: &NodeIdOf<A::Config>) -> Vec<u8> {
-        insert(&self.0.ids, id.clone())
-    }
-
-    fn decode_id(&self, payload: &[u8]) -> Option<NodeIdOf<A::Config>> {
-        look_up(&self.0.ids, payload)
+        let application = &self.messages.0.run.application;
+        match application.receive_snapshot(&Disk::new(&self.host), data).await {
+            Ok(data) => Assembly::Complete(data),
+            Err(error) => {
+                tracing::warn!("`receive_snapshot` has failed: {error}");
+                Assembly::Failed
+            }
+        }
     }
 }
 
-/// Adds `message` to `table`, and returns its encoded number.
-fn insert<T>(table: &RefCell<Vec<T>>, message: T) -> Vec<u8> {
+/// Adds `message` to `table`, and returns its number.
+fn insert<T>(table: &RefCell<Vec<T>>, message: T) -> usize {
     let mut table = table.borrow_mut();
-    let number = table.len();
     table.push(message);
-    encode(&number)
+    table.len() - 1
 }
 
 fn look_up<T: Clone>(table: &RefCell<Vec<T>>, payload: &[u8]) -> Option<T> {

@@ -2,7 +2,7 @@
 
 use crate::application::{Application, Node};
 use crate::disk::Disk;
-use crate::message_table::MessageTable;
+use crate::message_table::{MessageTable, TableTransport};
 use crate::observations::OperationResult;
 use crate::recorded_state_machine::RecordedStateMachine;
 use crate::run_state::RunState;
@@ -13,10 +13,12 @@ use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::vote::RaftTerm;
 use schism_faults::effect::ElectionFault;
-use schism_openraft_node::founding;
-use schism_openraft_node::leadership::{responsive_leader, transfer_leadership};
-use schism_openraft_node::membership_changes::handle_reconfigure_request;
-use schism_openraft_node::network::{HostNetwork, NetworkAdapter};
+use schism_openraft_node::administration::{decode_change, encode_result};
+use schism_raft_network::founding;
+use schism_raft_network::leadership::{responsive_leader, transfer_leadership};
+use schism_raft_network::membership::change_members;
+use schism_raft_network::network::Network;
+use schism_raft_network::transport::{Request, Rpc, Transport};
 use schism_openraft_node::observer::Observer;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_sim::host::{Host, SimStateAccess};
@@ -60,11 +62,11 @@ struct NodeProcess<A: Application> {
     run: Rc<RunState<A>>,
     host: Host,
     messages: MessageTable<A>,
-    network: HostNetwork<MessageTable<A>>,
+    network: Network<TableTransport<A>>,
     observer: Observer<A::Config>,
     node: Node<A>,
-    /// The response to each snapshot, by the payload of its request.
-    installations: RefCell<BTreeMap<Vec<u8>, SharedResponse>>,
+    /// The response to each snapshot, by its number in the table.
+    installations: RefCell<BTreeMap<usize, SharedResponse>>,
 }
 
 /// Runs the node on `host`. Like a real server, it exits if its storage fails.
@@ -102,15 +104,15 @@ impl<A: Application> NodeProcess<A> {
         let disk = Disk::new(&host);
         let (log, machine) = run.application.open(&disk).await?;
 
-        let addresses = messages.clone();
-        let observer = Observer::new(host.clone(), move |id| addresses.host(id)).with_storage_delay(run.storage_delay);
+        let network = Network::new(messages.transport(host.clone()));
+        let transport = network.transport().clone();
+        let observer = Observer::new(host.clone(), move |id| transport.address(id)).with_storage_delay(run.storage_delay);
         let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.handle());
         let mut log = observer.wrap_log(log);
         if disk.has_files() {
             log = log.without_disk_faults();
         }
 
-        let network = HostNetwork::new(host.clone(), messages.clone());
         let campaigns = founding::write_first_entry(&mut log, &id, run.members.founders()).await?;
         let raft = Raft::new(id, run.config.clone(), network.clone(), log, machine).await?;
         if campaigns {
@@ -138,7 +140,7 @@ impl<A: Application> NodeProcess<A> {
                 // Without a pre-vote, openraft would ignore the leader's lease, on which the application's reads may
                 // rely. This fails only if openraft has stopped.
                 ElectionFault::Timeout => drop(raft.trigger().elect(true).await),
-                ElectionFault::Transfer(successor) => transfer_leadership(&self.messages, raft, successor).await,
+                ElectionFault::Transfer(successor) => transfer_leadership(self.network.transport(), raft, successor).await,
             }
         }
     }
@@ -154,30 +156,42 @@ impl<A: Application> NodeProcess<A> {
         match incoming.kind {
             MessageKind::Request => Some(encode(&Box::pin(self.serve_client(decode(&incoming.payload)?)).await)),
             MessageKind::Members => {
-                Box::pin(handle_reconfigure_request(
-                    &self.network,
-                    &self.node.raft,
-                    &incoming.payload,
-                ))
-                .await
+                let change = decode_change(&incoming.payload)?;
+                let node_of = |id: &_| self.run.members.node(id);
+                let result = Box::pin(change_members(&self.network, &self.node.raft, change, &node_of)).await;
+                Some(encode_result(result))
             }
-            MessageKind::InstallSnapshot => self.install_once(incoming).await,
-            _ => self.network.handle_rpc(&self.node.raft, &incoming).await,
+            _ => self.serve_peer(&incoming).await,
         }
     }
 
-    /// Only the first copy of a request has the snapshot, so the later ones share its response.
-    fn install_once(&self, incoming: RpcRequest) -> SharedResponse {
-        let payload = incoming.payload.clone();
+    async fn serve_peer(&self, incoming: &RpcRequest) -> Option<Vec<u8>> {
+        let request = self.messages.request(&incoming.payload)?;
+        let snapshot_number = match &request {
+            Request::Raft {
+                rpc: Rpc::Snapshot(_, _, number),
+                ..
+            } => Some(*number),
+            _ => None,
+        };
+
+        let from = incoming.from;
         let network = self.network.clone();
         let raft = self.node.raft.clone();
-        let install = async move { network.handle_rpc(&raft, &incoming).await };
+        let messages = self.messages.clone();
+        let respond = async move {
+            let response = network.handle(&raft, from, request).await?;
+            Some(messages.insert_response(response))
+        };
 
-        let mut installations = self.installations.borrow_mut();
-        installations
-            .entry(payload)
-            .or_insert_with(|| install.boxed_local().shared())
-            .clone()
+        let Some(number) = snapshot_number else {
+            return respond.await;
+        };
+
+        // Only the first copy of a request gets the snapshot, so the later ones share its response.
+        let share = || respond.boxed_local().shared();
+        let installation = self.installations.borrow_mut().entry(number).or_insert_with(share).clone();
+        installation.await
     }
 
     async fn serve_client(&self, request: OperationRequest) -> OperationReply {
@@ -249,7 +263,7 @@ impl<A: Application> NodeProcess<A> {
     }
 
     fn refuse(&self) -> OperationReply {
-        let hint = responsive_leader(&self.node.raft).map(|leader| self.messages.host(&leader));
+        let hint = responsive_leader(&self.node.raft).map(|leader| self.network.transport().address(&leader));
         ClientReply::Refused { hint }.into()
     }
 }

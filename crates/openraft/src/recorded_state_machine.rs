@@ -8,7 +8,7 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, SnapshotDataOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{LogIdOptionExt, OptionalSend};
-use schism_openraft_node::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use schism_openraft_node::observer::{ObservedStateMachine, Observer};
 use schism_sim::host::Host;
 use schism_trace::EventKind;

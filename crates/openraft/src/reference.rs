@@ -9,7 +9,7 @@ use crate::responders::Responders;
 use crate::run_state::RunState;
 use futures_util::stream;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
-use schism_openraft_node::network::HostNetwork;
+use schism_raft_network::network::Network;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::Host;
@@ -53,7 +53,7 @@ async fn follow_log<A: Application>(
     messages: MessageTable<A>,
     host: &Host,
 ) -> Result<Infallible, ReferenceError> {
-    let network = HostNetwork::new(host.clone(), messages);
+    let network = Network::new(messages.transport(host.clone()));
     let mut responders = Responders::start(run.members.first().clone(), network).await;
 
     let (mut log, mut machine) = run.application.open(&Disk::new(host)).await?;

@@ -8,8 +8,9 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{ApplyResponder, EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{Config, OptionalSend, Raft, RaftLogReader, RaftSnapshotBuilder, RaftTypeConfig, SnapshotPolicy};
-use schism_openraft_node::SupportedTypeConfig;
-use schism_openraft_node::network::{HostNetwork, NetworkAdapter};
+use schism_raft_network::SupportedTypeConfig;
+use schism_raft_network::network::Network;
+use schism_raft_network::transport::Transport;
 use schism_sim::host::lock;
 use std::collections::BTreeMap;
 use std::io;
@@ -27,14 +28,14 @@ const NEVER_FAILS: &str = "a single node without faults should lead";
 const NO_SNAPSHOTS: &str = "a single node without a snapshot policy only appends and applies";
 
 /// A source of responders for the types of the adapter `A`.
-pub(crate) struct Responders<A: NetworkAdapter> {
-    raft: Raft<A::Config, Collector<A>>,
-    collected: mpsc::UnboundedReceiver<ApplyResponder<A::Config>>,
+pub(crate) struct Responders<T: Transport> {
+    raft: Raft<T::Config, Collector<T>>,
+    collected: mpsc::UnboundedReceiver<ApplyResponder<T::Config>>,
 }
 
-impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> Responders<A> {
+impl<C: SupportedTypeConfig, T: Transport<Config = C>> Responders<T> {
     /// Starts the node as `member`. It never uses `network`.
-    pub(crate) async fn start(member: (C::NodeId, C::Node), network: HostNetwork<A>) -> Responders<A> {
+    pub(crate) async fn start(member: (C::NodeId, C::Node), network: Network<T>) -> Responders<T> {
         let config = Config {
             heartbeat_interval: IDLE_MS,
             election_timeout_min: 2 * IDLE_MS,
@@ -63,7 +64,7 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> Responders<A> {
     }
 
     /// Returns a responder, and a future of the response that is sent through it, if any.
-    pub(crate) async fn next(&mut self) -> (ApplyResponder<C>, impl Future<Output = Option<C::R>> + use<C, A>) {
+    pub(crate) async fn next(&mut self) -> (ApplyResponder<C>, impl Future<Output = Option<C::R>> + use<C, T>) {
         let raft = self.raft.clone();
         let mut write = Box::pin(async move { raft.write_blank().await });
 
@@ -81,10 +82,10 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>> Responders<A> {
 }
 
 /// A state machine that passes its responders on.
-struct Collector<A: NetworkAdapter>(mpsc::UnboundedSender<ApplyResponder<A::Config>>);
+struct Collector<T: Transport>(mpsc::UnboundedSender<ApplyResponder<T::Config>>);
 
-impl<C: RaftTypeConfig, A: NetworkAdapter<Config = C>> RaftStateMachine<C> for Collector<A> {
-    type SnapshotData = A::SnapshotData;
+impl<C: RaftTypeConfig, T: Transport<Config = C>> RaftStateMachine<C> for Collector<T> {
+    type SnapshotData = T::SnapshotData;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
@@ -108,19 +109,19 @@ impl<C: RaftTypeConfig, A: NetworkAdapter<Config = C>> RaftStateMachine<C> for C
         unreachable!("{NO_SNAPSHOTS}")
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: A::SnapshotData) -> io::Result<()> {
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: T::SnapshotData) -> io::Result<()> {
         unreachable!("{NO_SNAPSHOTS}")
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, A::SnapshotData>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, T::SnapshotData>>> {
         Ok(None)
     }
 }
 
-impl<C: RaftTypeConfig, A: NetworkAdapter<Config = C>> RaftSnapshotBuilder<C> for Collector<A> {
-    type SnapshotData = A::SnapshotData;
+impl<C: RaftTypeConfig, T: Transport<Config = C>> RaftSnapshotBuilder<C> for Collector<T> {
+    type SnapshotData = T::SnapshotData;
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, A::SnapshotData>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, T::SnapshotData>> {
         unreachable!("{NO_SNAPSHOTS}")
     }
 }

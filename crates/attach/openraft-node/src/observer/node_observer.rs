@@ -6,7 +6,7 @@ use super::observed_log::ObservedLog;
 use super::observed_state_machine::ObservedStateMachine;
 use super::storage_contract::ContractChecker;
 use super::trace_ids::TraceIds;
-use crate::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use openraft::metrics::{RaftDataMetrics, RaftServerMetrics};
 use openraft::rt::WatchReceiver;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};

@@ -7,7 +7,7 @@ use super::flush_delay::DelayedFlushes;
 use super::log_observer::{AppendedEntry, LogObserver, VoteOrder};
 use super::storage_contract::ContractChecker;
 use super::trace_ids::TraceIds;
-use crate::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LeaderBoundedStreamResult, LogState, RaftLogStorage};

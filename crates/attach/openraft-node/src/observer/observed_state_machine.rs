@@ -6,7 +6,7 @@ use super::expected_state::MembershipId;
 use super::storage_contract::ContractChecker;
 use super::storage_mismatch::StorageMismatch;
 use super::trace_ids::TraceIds;
-use crate::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use crate::debug_hash::debug_hash;
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;

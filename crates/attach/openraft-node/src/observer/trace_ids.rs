@@ -3,7 +3,7 @@
 use super::expected_log::EntryId;
 use super::expected_state::MembershipId;
 use super::expected_votes::ObservedVote;
-use crate::SupportedTypeConfig;
+use schism_raft_network::SupportedTypeConfig;
 use crate::debug_hash::debug_hash;
 use openraft::entry::RaftEntry;
 use openraft::type_config::alias::{CommittedLeaderIdOf, LogIdOf, StoredMembershipOf};

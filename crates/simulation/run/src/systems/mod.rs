@@ -3,15 +3,12 @@
 //!
 //! * [`registry`]: finds systems by name.
 //! * [`client_protocol`]: the protocol between clients and nodes.
-//! * [`row_database`], [`typed_rows`]: a journaled row store on a node's disk.
 
 pub mod client_protocol;
 mod properties;
 pub mod registry;
-pub mod row_database;
 mod system_under_test;
 pub(crate) mod target_and_checker;
-pub mod typed_rows;
 
 use schism_checks::history::Operation;
 use schism_faults::effect::Members;
@@ -302,7 +299,7 @@ pub struct Deployment {
     pub pre_vote: Option<bool>,
     /// The number of client sessions to keep. `None` uses the system's default.
     pub max_sessions: Option<NonZeroUsize>,
-    /// See [`row_database::Database::open_with_slack`]. `None` uses the system's default.
+    /// The number of obsolete bytes that a journal tolerates without compaction. `None` uses the system's default.
     pub journal_slack_bytes: Option<u32>,
     /// The longest random delay of a storage call.
     pub storage_delay: Duration,

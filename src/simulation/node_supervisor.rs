@@ -1,8 +1,8 @@
 //! A supervisor for a node that keeps its data on disk. It starts the node from the on-disk state and restarts it after
 //! a storage failure.
 
+use crate::storage::journal::OpenError;
 use schism_faults::effect::ElectionFault;
-use schism_run::systems::row_database::DatabaseOpenError;
 use schism_sim::executor::host_task::RESTART_DELAY;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
@@ -71,7 +71,7 @@ where
             Err(error) => {
                 let error: Box<dyn Error> = error.into();
                 tracing::error!("{host:?} failed to start: {error}");
-                if let Some(DatabaseOpenError::Corrupt { .. }) = error.downcast_ref() {
+                if let Some(OpenError::Corrupt { .. }) = error.downcast_ref() {
                     host.report_corrupt_data();
                 }
                 host.record_exit(error);

@@ -4,7 +4,7 @@ use openraft::type_config::alias::{NodeIdOf, NodeOf};
 use openraft::{ChangeMembers, Membership, RaftTypeConfig};
 
 /// An openraft type configuration whose entries can be cloned, and whose `Membership` and `MembershipEdit` are the
-/// defaults. The checks assume that quorums are majorities.
+/// defaults. Its quorums are therefore majorities.
 pub trait SupportedTypeConfig:
     RaftTypeConfig<Entry: Clone, Membership = Majorities<Self>, MembershipEdit = Edit<Self>>
 {

@@ -19,14 +19,14 @@ use std::task::{Context, Poll, ready};
 const MAX_IN_FLIGHT: usize = 2;
 
 /// The result of an RPC: the peer's response or an error.
-pub(super) type RpcResult<C, T> = Result<T, RPCError<C>>;
+pub(crate) type RpcResult<C, T> = Result<T, RPCError<C>>;
 
 /// The results of consecutive appends. Each also covers the earlier ones.
-pub type AppendResults<'a, C> = BoxStream<'a, RpcResult<C, AppendResult<C>>>;
+pub(crate) type AppendResults<'a, C> = BoxStream<'a, RpcResult<C, AppendResult<C>>>;
 
 /// Implements `RaftNetworkV2::stream_append` with `send`, which performs one RPC. openraft drops the stream of results
 /// after an error or a rejection.
-pub fn pipeline<'a, C: SupportedTypeConfig, F: Future<Output = RpcResult<C, AppendResult<C>>> + OptionalSend + 'a>(
+pub(crate) fn pipeline<'a, C: SupportedTypeConfig, F: Future<Output = RpcResult<C, AppendResult<C>>> + OptionalSend + 'a>(
     requests: impl Stream<Item = AppendEntriesRequest<C>> + Unpin + OptionalSend + 'a,
     send: impl Fn(AppendEntriesRequest<C>) -> F + OptionalSend + 'a,
 ) -> BoxFuture<'a, RpcResult<C, AppendResults<'a, C>>> {
@@ -111,7 +111,7 @@ mod tests {
     use futures_util::FutureExt;
     use openraft::Vote;
     use openraft::type_config::alias::{EntryOf, LogIdOf};
-    use schism_sim::host::lock;
+    use crate::lock;
     use std::collections::BTreeMap;
     use std::ops::Range;
     use std::sync::Mutex;

@@ -11,67 +11,103 @@
 //! leadership to the voter with the longest log (sections 3.10 and 4.2.2).
 
 use crate::SupportedTypeConfig;
-use crate::network::{HostNetwork, NetworkAdapter};
+use crate::network::Network;
+use crate::transport::{Request, Transport};
 use futures_util::future::join_all;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::rt::{Instant, WatchReceiver};
 use openraft::storage::RaftStateMachine;
-use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
+use openraft::type_config::alias::{LogIdOf, NodeIdOf, NodeOf, StoredMembershipOf};
 use openraft::{ChangeMembers, Precondition, Raft, RaftMetrics};
-use schism_run::systems::{MembershipChange, ReconfigureResult};
-use schism_trace::postcard_encoding::{decode, encode};
-use schism_trace::{HostId, HostSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 type ChangeError<C> = RaftError<C, ClientWriteError<C>>;
 
-/// Handles an encoded [`MembershipChange`]. Returns `None` if the request cannot be decoded.
-pub async fn handle_reconfigure_request<A: NetworkAdapter>(
-    network: &HostNetwork<A>,
-    raft: &Raft<A::Config, impl RaftStateMachine<A::Config>>,
-    payload: &[u8],
-) -> Option<Vec<u8>> {
-    let change = decode(payload)?;
-    let timeout = Duration::from_millis(raft.config().election_timeout_max);
-    let reconfiguration = Reconfiguration {
+/// An administrator's request for new members, which it names by their addresses. All other nodes are removed.
+#[derive(Debug, Clone)]
+pub struct MembershipChange<Address> {
+    /// The nodes that vote.
+    pub voters: BTreeSet<Address>,
+    /// The nodes that receive the log and do not vote.
+    pub learners: BTreeSet<Address>,
+    /// The members that may have been given a new disk, and so a new ID.
+    pub replaced: BTreeSet<Address>,
+    /// The log index of the committed configuration that the change replaces.
+    pub based_on: u64,
+}
+
+impl<Address: Copy + Ord> MembershipChange<Address> {
+    fn members(&self) -> BTreeSet<Address> {
+        &self.voters | &self.learners
+    }
+}
+
+/// The result of one attempt at a [`MembershipChange`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MembershipResult<Address> {
+    /// The requested nodes are now the only members.
+    Done,
+    /// The change is committed, except that some nodes have kept their roles because they do not respond or catch up.
+    Incomplete {
+        /// Those nodes.
+        pending: BTreeSet<Address>,
+    },
+    /// Nothing was changed, because the request is not based on the current configuration.
+    Outdated {
+        /// The log index of the current configuration.
+        configuration: u64,
+    },
+    /// This node is not the leader.
+    Refused {
+        /// The leader, if it is known.
+        leader: Option<Address>,
+    },
+    /// The change may have been applied, fully or partly.
+    Unknown,
+}
+
+/// Makes one attempt at `change`. The administrator repeats its request until an attempt is done. `node_of` returns what
+/// the configuration stores about a member.
+pub async fn change_members<T: Transport>(
+    network: &Network<T>,
+    raft: &Raft<T::Config, impl RaftStateMachine<T::Config>>,
+    change: MembershipChange<T::Address>,
+    node_of: &dyn Fn(&NodeIdOf<T::Config>) -> NodeOf<T::Config>,
+) -> MembershipResult<T::Address> {
+    let attempt = Attempt {
         network,
         raft,
         change,
-        timeout,
+        node_of,
+        timeout: Duration::from_millis(raft.config().election_timeout_max),
     };
-    let result = reconfiguration.run().await;
 
-    let response = result.unwrap_or_else(|error| match error.forward_to_leader() {
-        Some(forward) => ReconfigureResult::Refused {
-            hint: forward.leader_id.as_ref().map(|leader| network.adapter.host(leader)),
+    attempt.run().await.unwrap_or_else(|error| match error.forward_to_leader() {
+        Some(forward) => MembershipResult::Refused {
+            leader: forward.leader_id.as_ref().map(|leader| attempt.address(leader)),
         },
-        None => ReconfigureResult::Unknown,
-    });
-    Some(encode(&response))
+        None => MembershipResult::Unknown,
+    })
 }
 
-/// One attempt at a change. The administrator repeats its request until an attempt completes.
-struct Reconfiguration<'a, A: NetworkAdapter, M: RaftStateMachine<A::Config>> {
-    network: &'a HostNetwork<A>,
-    raft: &'a Raft<A::Config, M>,
-    change: MembershipChange,
+struct Attempt<'a, T: Transport, M: RaftStateMachine<T::Config>> {
+    network: &'a Network<T>,
+    raft: &'a Raft<T::Config, M>,
+    change: MembershipChange<T::Address>,
+    node_of: &'a dyn Fn(&NodeIdOf<T::Config>) -> NodeOf<T::Config>,
     /// The time for which each step waits for a new node.
     timeout: Duration,
 }
 
-impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<C>> Reconfiguration<'_, A, M> {
-    fn host(&self, id: &C::NodeId) -> HostId {
-        self.network.adapter.host(id)
-    }
-
-    fn hosts<'i>(&self, ids: impl IntoIterator<Item = &'i C::NodeId>) -> HostSet {
-        ids.into_iter().map(|id| self.host(id)).collect()
+impl<C: SupportedTypeConfig, T: Transport<Config = C>, M: RaftStateMachine<C>> Attempt<'_, T, M> {
+    fn address(&self, id: &C::NodeId) -> T::Address {
+        self.network.transport.address(id)
     }
 
     /// Adds the new nodes as learners, waits until the new voters have caught up, and then commits the requested
     /// membership, as far as the nodes are ready for it.
-    async fn run(&self) -> Result<ReconfigureResult, ChangeError<C>> {
+    async fn run(&self) -> Result<MembershipResult<T::Address>, ChangeError<C>> {
         if let Err(forward) = self.raft.as_leader() {
             return Err(RaftError::APIError(forward.into()));
         }
@@ -81,7 +117,7 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<
         let mut membership_log_id = current.log_id().clone();
         let configuration = membership_log_id.as_ref().map_or(0, |log_id| log_id.index());
         if self.change.based_on != configuration {
-            return Ok(ReconfigureResult::Outdated { configuration });
+            return Ok(MembershipResult::Outdated { configuration });
         }
 
         // In a joint configuration, the last set has the voters that are to remain.
@@ -97,26 +133,26 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<
                 .await?;
         }
 
-        let requested = self.change.members;
-        let is_voter = |id: &&C::NodeId| requested.voters.contains(self.host(id));
+        let is_voter = |id: &&C::NodeId| self.change.voters.contains(&self.address(id));
         let mut voters: BTreeSet<C::NodeId> = nodes.keys().filter(is_voter).cloned().collect();
         let lagging = self.wait_for_catch_up(&voters - &current_voters).await;
         voters = &voters - &lagging;
 
         // A part of a change must not leave the cluster with voters that have no working majority.
-        let silent = requested.nodes().difference(self.hosts(nodes.keys()));
-        let pending = silent.union(self.hosts(&lagging));
-        if !pending.is_empty() && !self.responsive_hosts(&voters).is_majority_of(requested.voters) {
-            return Ok(ReconfigureResult::Unknown);
+        let silent = &self.change.members() - &self.network.addresses(nodes.keys().cloned());
+        let pending = &silent | &self.network.addresses(lagging);
+        let has_working_majority = self.responsive_nodes(&voters).len() > self.change.voters.len() / 2;
+        if !pending.is_empty() && !has_working_majority {
+            return Ok(MembershipResult::Unknown);
         }
 
-        // The pending hosts keep their IDs and their votes.
-        for (id, node) in current.nodes().filter(|(id, _)| pending.contains(self.host(id))) {
+        // The pending nodes keep their IDs and their votes.
+        for (id, node) in current.nodes().filter(|(id, _)| pending.contains(&self.address(id))) {
             let keeps_vote = current_voters.contains(id) && is_voter(&id);
             if keeps_vote {
                 voters.insert(id.clone());
             }
-            if keeps_vote || silent.contains(self.host(id)) {
+            if keeps_vote || silent.contains(&self.address(id)) {
                 nodes.insert(id.clone(), node.clone());
             }
         }
@@ -130,9 +166,9 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<
         self.commit(ChangeMembers::Batch(changes), membership_log_id).await?;
 
         if pending.is_empty() {
-            Ok(ReconfigureResult::Done)
+            Ok(MembershipResult::Done)
         } else {
-            Ok(ReconfigureResult::Incomplete { pending })
+            Ok(MembershipResult::Incomplete { pending })
         }
     }
 
@@ -144,23 +180,23 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<
         voters: &BTreeSet<C::NodeId>,
     ) -> BTreeMap<C::NodeId, C::Node> {
         let identify = async |node| {
-            if node == self.network.host.id() {
+            if node == self.network.transport.local_address() {
                 return Some(self.raft.node_id().clone());
             }
 
             let ids = current.nodes().map(|(id, _)| id);
-            let known: Vec<&C::NodeId> = ids.filter(|id| self.host(id) == node).collect();
-            let gains_vote = |id| self.change.members.voters.contains(node) && !voters.contains(id);
+            let known: Vec<&C::NodeId> = ids.filter(|id| self.address(id) == node).collect();
+            let gains_vote = |id| self.change.voters.contains(&node) && !voters.contains(id);
             match known[..] {
-                [id] if !gains_vote(id) && !self.change.replaced.contains(node) => Some(id.clone()),
-                _ => self.network.request_node_id(node, self.timeout).await,
+                [id] if !gains_vote(id) && !self.change.replaced.contains(&node) => Some(id.clone()),
+                _ => self.network.request_id(node, Request::Identify, self.timeout).await,
             }
         };
 
-        let ids = join_all(self.change.members.nodes().iter().map(identify)).await;
+        let ids = join_all(self.change.members().into_iter().map(identify)).await;
         ids.iter()
             .flatten()
-            .map(|id| (id.clone(), self.network.adapter.node(id)))
+            .map(|id| (id.clone(), (self.node_of)(id)))
             .collect()
     }
 
@@ -183,14 +219,14 @@ impl<C: SupportedTypeConfig, A: NetworkAdapter<Config = C>, M: RaftStateMachine<
         }
     }
 
-    /// Returns the hosts of those `nodes` that have responded to this leader within the timeout.
-    fn responsive_hosts(&self, nodes: &BTreeSet<C::NodeId>) -> HostSet {
+    /// Returns the addresses of those `nodes` that have responded to this leader within the timeout.
+    fn responsive_nodes(&self, nodes: &BTreeSet<C::NodeId>) -> BTreeSet<T::Address> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
 
         let silence = |id| Some(metrics.heartbeat.as_ref()?.get(id)?.as_ref()?.elapsed());
         let is_responsive = |id| id == self.raft.node_id() || silence(id).is_some_and(|time| time < self.timeout);
-        self.hosts(nodes.iter().filter(|id| is_responsive(id)))
+        self.network.addresses(nodes.iter().filter(|id| is_responsive(id)).cloned())
     }
 
     /// Commits `change` if `expected` is still the latest configuration, and returns the new one. The condition keeps an

@@ -1,10 +1,9 @@
 //! Finding the leader, and transferring its role.
 
-use crate::network::NetworkAdapter;
+use crate::transport::Transport;
 use openraft::rt::{Instant, WatchReceiver};
 use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftTypeConfig};
-use schism_trace::HostId;
 use std::time::Duration;
 
 /// Returns a follower's leader, unless it has been silent for an election timeout. With pre-vote, openraft names the old
@@ -22,13 +21,13 @@ pub fn responsive_leader<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine
     metrics.current_leader.clone()
 }
 
-/// Asks the node on `successor` to take over, if it is a voter. openraft would also make a learner the leader.
-pub async fn transfer_leadership<A: NetworkAdapter>(
-    adapter: &A,
-    raft: &Raft<A::Config, impl RaftStateMachine<A::Config>>,
-    successor: HostId,
+/// Asks the node at `successor` to take over, if it is a voter. openraft would also make a learner the leader.
+pub async fn transfer_leadership<T: Transport>(
+    transport: &T,
+    raft: &Raft<T::Config, impl RaftStateMachine<T::Config>>,
+    successor: T::Address,
 ) {
-    let voter = raft.voter_ids().find(|voter| adapter.host(voter) == successor);
+    let voter = raft.voter_ids().find(|voter| transport.address(voter) == successor);
     if let Some(voter) = voter {
         // This fails only if openraft has stopped.
         let _ = raft.trigger().transfer_leader(voter).await;

@@ -17,11 +17,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// The asynchronous runtime of a simulated (or real) host, for openraft's `AsyncRuntime` parameter.
+/// The asynchronous runtime of a simulated host, for openraft's `AsyncRuntime` parameter.
 #[derive(Debug)]
-pub struct HostRuntime;
+pub struct SimRuntime;
 
-impl AsyncRuntime for HostRuntime {
+impl AsyncRuntime for SimRuntime {
     type JoinError = tokio::task::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = tokio::task::JoinHandle<T>;
     type Sleep = BoxFuture<'static, ()>;
@@ -69,8 +69,8 @@ impl AsyncRuntime for HostRuntime {
         HostRng(current_host())
     }
 
-    fn new(_threads: usize) -> HostRuntime {
-        HostRuntime
+    fn new(_threads: usize) -> SimRuntime {
+        SimRuntime
     }
 
     /// Used only by openraft's own tests.
