@@ -198,6 +198,11 @@ impl Journal {
         Ok(())
     }
 
+    /// Returns the generation of the journal, which starts at 1 and increases with each compaction.
+    pub fn generation(&self) -> u64 {
+        self.synced.generation
+    }
+
     /// Returns whether the journal has grown enough to be worth a [compaction](Journal::compact).
     pub fn needs_compaction(&self) -> bool {
         let max_length = MAX_SPACE_AMPLIFICATION * self.written.compacted_length + self.slack_bytes;

@@ -77,7 +77,10 @@ struct Queue<C> {
 }
 
 /// Opens the journal on `disk`, and returns it with the state that it holds, or with `None` if it is new.
-pub(crate) fn recover<S: DurableState>(disk: impl Disk, slack_bytes: u64) -> Result<(Journal, Option<S>), OpenError> {
+///
+/// # Errors
+/// Returns the same errors as [`Storage::open`].
+pub fn recover<S: DurableState>(disk: impl Disk, slack_bytes: u64) -> Result<(Journal, Option<S>), OpenError> {
     let (journal, records) = Journal::open::<Record<S>>(Box::new(disk), S::FORMAT, slack_bytes)?;
 
     let mut recovered: Option<S> = None;

@@ -5,16 +5,18 @@ use schism_checks::Verdict;
 use schism_faults::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_faults::schedule::Fault;
 use schism_kv::RAFT;
-use schism_kv::raft::state_types::RaftStateChange;
-use schism_kv::raft::type_config::TypeConfig;
-use schism_kv::storage::disk_layout;
+use schism_kv::raft::log_store::{Change, RaftState};
+use schism_kv::simulation::JOURNAL_SLACK_BYTES;
+use schism_kv::simulation::sim_host::{SimDisk, SimHost};
+use schism_kv::storage::journal::{Journal, OpenError};
+use schism_kv::storage::{self, Storage};
 use schism_run::systems::{Cluster, SystemProperties, SystemUnderTest};
 use schism_run::{RunOptions, RunPlan, RunTarget, execute_target, run};
 use schism_scenario::{Scenario, load};
 use schism_sim::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::StorageFailure;
-use schism_sim::host::Host;
+use schism_sim::host::{Host, current_host};
 use schism_sim::sim::{SimOutput, simulate};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -45,15 +47,33 @@ faults = [{faults}]
     output
 }
 
+/// Opens the storage of a Raft node on `device`, in a simulated process.
+pub(crate) fn open_storage(device: MemoryDevice) -> Storage<SimHost, RaftState> {
+    let host = SimHost::without_disk_latency(current_host());
+    Storage::open(host, SimDisk(device), JOURNAL_SLACK_BYTES, || RaftState::new(1.into())).unwrap()
+}
+
+/// Returns the state on `device`, or `None` if it has none.
+fn load_state(device: &MemoryDevice) -> Result<Option<RaftState>, OpenError> {
+    let (_, state) = storage::recover(SimDisk(device.clone()), JOURNAL_SLACK_BYTES)?;
+    Ok(state)
+}
+
 /// Opens a node's storage and saves a vote for each of `terms`.
 fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
-    let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
-    for term in terms {
-        let vote = openraft::Vote::new(term, 3.into());
-        let changes = vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)];
-        disk_layout::write_changes::<TypeConfig>(&database, changes).unwrap();
-        database.sync().unwrap();
-    }
+    let device = device.clone();
+    simulate_single_node("", 1000, 0, move |_| {
+        let device = device.clone();
+        let terms = terms.clone();
+        Box::pin(async move {
+            let storage = open_storage(device);
+            for term in terms {
+                storage.update(Change::Vote(openraft::Vote::new(term, 3.into())));
+                storage.flushed().await.unwrap();
+            }
+            std::future::pending().await
+        })
+    });
 }
 
 #[test]
@@ -63,11 +83,9 @@ fn storage_round_trips_through_reopened_device() {
         let last = terms.end - 1;
         save_votes(&device, terms);
 
-        let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
-        let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(&database).unwrap();
-        assert_eq!(disk.vote, Some(openraft::Vote::new(last, 3.into())));
-        assert_eq!(disk.log.len(), 0);
-        assert_eq!(machine.applied, None);
+        let state = load_state(&device).unwrap().unwrap();
+        assert_eq!(state.vote, Some(openraft::Vote::new(last, 3.into())));
+        assert_eq!(state.log.len(), 0);
     }
 
     assert!(device.len().unwrap() < 200_000, "compaction should bound the size");
@@ -76,20 +94,19 @@ fn storage_round_trips_through_reopened_device() {
 #[test]
 fn foreign_data_is_rejected_and_left_unchanged() {
     let open_error = |device: &MemoryDevice| {
-        disk_layout::open_database::<TypeConfig>(device.clone())
-            .err()
-            .expect("foreign data should be rejected")
+        load_state(device)
+            .expect_err("foreign data should be rejected")
             .to_string()
     };
 
     let plain_text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
     let other_database = MemoryDevice::default();
-    drop(schism_run::systems::row_database::Database::open(other_database.clone(), "schism quorum storage 1").unwrap());
+    Journal::open::<()>(Box::new(SimDisk(other_database.clone())), "schism rows 1", 0).unwrap();
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
 
     for (device, found) in [
         (plain_text, "Dear node"),
-        (other_database, "schism quorum storage 1"),
+        (other_database, "schism rows 1"),
         (zero_prefixed, "data behind"),
     ] {
         let before = device.to_bytes();
@@ -111,10 +128,7 @@ fn damage_at_any_byte_is_reported_or_harmless() {
     let original = device.to_bytes();
     let last_used_byte = original.iter().rposition(|byte| *byte != 0).unwrap();
 
-    let load_vote = |bytes| {
-        let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))?;
-        disk_layout::load_node_state::<TypeConfig>(&database).map(|(disk, _)| disk.vote)
-    };
+    let load_vote = |bytes| load_state(&MemoryDevice::new(bytes)).map(|state| state.and_then(|state| state.vote));
     let with_flipped_bit = |offset: usize| {
         let mut bytes = original.clone();
         bytes[offset] ^= 1;
@@ -165,14 +179,14 @@ fn has_torn_record(disk: &MemoryDevice) -> bool {
     };
 
     // The second compaction may move the journal to the front, and so leave an obsolete one behind it.
-    let database = disk_layout::open_database::<TypeConfig>(disk.clone()).unwrap();
-    if database.generation() > 2 {
+    let (journal, _) = storage::recover::<RaftState>(SimDisk(disk.clone()), JOURNAL_SLACK_BYTES).unwrap();
+    if journal.generation() > 2 {
         return false;
     }
 
     // Recovery notices damage to any synced record.
     bytes[last_used_byte] ^= 1;
-    disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes)).is_ok()
+    load_state(&MemoryDevice::new(bytes)).is_ok()
 }
 
 /// Runs `seed`, asserts that it has no violation, and returns whether a node started from a torn record.

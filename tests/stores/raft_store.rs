@@ -1,7 +1,8 @@
 //! Tests of the Raft store: openraft's storage test suites, and the parts of the protocol that the store must enable.
 
-use crate::disk_storage::simulate_single_node;
+use crate::disk_storage::{open_storage, simulate_single_node};
 use crate::{run_expecting, scenario_with};
+use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::storage::RaftLogStorage;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
@@ -9,42 +10,42 @@ use openraft::{Membership, StorageError, StorageHelper};
 use schism_checks::Verdict;
 use schism_checks::leader_tenures::tenures;
 use schism_kv::RAFT;
-use schism_kv::kv::ApplyResult;
-use schism_kv::raft::log_store::LogStore;
-use schism_kv::raft::state_machine::KvStateMachine;
-use schism_kv::raft::state_types::RaftAppliedState;
-use schism_kv::raft::type_config::{Entry, NodeId, TypeConfig, Vote};
-use schism_kv::storage::disk_layout;
-use schism_kv::storage::write_queue::WriteQueue;
+use schism_kv::kv::{self, ApplyResult, Command, Condition, DEFAULT_MAX_SESSIONS, RequestId};
+use schism_kv::raft::node_id::NodeId;
+use schism_kv::raft::type_config::{self, Entry, Vote};
+use schism_kv::raft::{log_store, state_machine};
+use schism_kv::simulation::sim_host::SimHost;
 use schism_openraft_node::observer::Observer;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::{CompletedRun, RunOptions};
 use schism_sim::disk::block_device::MemoryDevice;
-use schism_sim::host::{current_host, lock};
-use schism_trace::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_sim::host::current_host;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageKind, Role};
 use std::io;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::time::Duration;
+
+type TypeConfig = type_config::TypeConfig<SimHost>;
+type LogStore = log_store::LogStore<SimHost>;
+type StateMachine = state_machine::StateMachine<SimHost>;
+
+const KEY: Bytes = Bytes::from_static(b"seat");
 
 /// Builds an empty store for each test of openraft's suites.
 struct EmptyStore;
 
-impl StoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
-    async fn build(&self) -> Result<((), LogStore, KvStateMachine), StorageError<TypeConfig>> {
-        let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
-        let queue = WriteQueue::new(current_host(), database, disk_layout::write_changes);
-
-        let state = Arc::default();
-        let log = LogStore::new(Arc::clone(&state), queue.clone());
-        let machine = KvStateMachine::new(current_host(), Default::default(), state, queue);
-        Ok(((), log, machine))
+impl StoreBuilder<TypeConfig, LogStore, StateMachine> for EmptyStore {
+    async fn build(&self) -> Result<((), LogStore, StateMachine), StorageError<TypeConfig>> {
+        let storage = open_storage(MemoryDevice::default());
+        let host = SimHost::new(current_host());
+        let machine = StateMachine::new(host, storage.clone(), DEFAULT_MAX_SESSIONS).unwrap();
+        Ok(((), LogStore::new(storage), machine))
     }
 }
 
-impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
-    type State = Option<Value>;
+impl ApplicationStoreBuilder<TypeConfig, LogStore, StateMachine> for EmptyStore {
+    type State = Option<Bytes>;
 
     /// A put, a compare-and-set by another client, and a retry of the put.
     fn entries(&self) -> Vec<Entry> {
@@ -53,15 +54,12 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
         let [put_session, cas_session] = [1, 2];
         let log_id = |index| openraft::testing::log_id::<TypeConfig>(term, only_voter.into(), index);
         let command = |session, op| Command {
-            request_id: RequestId { session, sequence: 1 },
+            request_id: Some(RequestId { session, sequence: 1 }),
+            key: KEY,
             op,
         };
-        let put = command(put_session, Op::Put { key: Key(0), value: 1 });
-        let cas = Op::Cas {
-            key: Key(0),
-            expected: Some(1),
-            new: 2,
-        };
+        let put = command(put_session, kv::Op::Put("free".into(), Condition::Always));
+        let cas = kv::Op::Put("Ana".into(), Condition::Matches("free".into()));
 
         vec![
             Entry::new_membership(
@@ -69,7 +67,7 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
                 Membership::new_with_defaults(vec![[only_voter.into()].into()], []),
             ),
             Entry::new_blank(log_id(1)),
-            Entry::new_normal(log_id(2), put),
+            Entry::new_normal(log_id(2), put.clone()),
             Entry::new_normal(log_id(3), command(cas_session, cas)),
             Entry::new_normal(log_id(4), put),
         ]
@@ -80,18 +78,18 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
         vec![
             None,
             None,
-            Some(Fresh(Response::Done)),
-            Some(Fresh(Response::Swapped)),
-            Some(Repeated(Response::Done)),
+            Some(Fresh(kv::Response::Written)),
+            Some(Fresh(kv::Response::Written)),
+            Some(Repeated(kv::Response::Written)),
         ]
     }
 
-    fn expected_state(&self) -> Option<Value> {
-        Some(2)
+    fn expected_state(&self) -> Option<Bytes> {
+        Some("Ana".into())
     }
 
-    async fn read_state(&self, machine: &mut KvStateMachine) -> io::Result<Option<Value>> {
-        Ok(lock(&machine.shared_state()).store.get(Key(0)))
+    async fn read_state(&self, machine: &mut StateMachine) -> io::Result<Option<Bytes>> {
+        Ok(machine.state().read().store.values().get(&KEY).cloned())
     }
 }
 

@@ -1,19 +1,19 @@
 //! The journal opens with all its synced data, or not at all. Only damage may keep it from opening.
 
 use super::*;
+use crate::shared::Shared;
 use proptest::prelude::*;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::{DiskOperationCounter, IoOutcome, PowerLossPoint};
 use schism_disk::sim_file::SimFile;
 use schism_disk::time::DiskTime;
-use schism_sim::disk::block_device::MemoryDevice;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 const FORMAT: &str = "test 1";
 
 /// A device with a page cache, whose faults a test can aim at any operation.
 #[derive(Clone, Default)]
-struct FaultyDevice(Arc<Mutex<DeviceState>>);
+struct FaultyDevice(Shared<DeviceState>);
 
 #[derive(Default)]
 struct DeviceState {
@@ -22,7 +22,6 @@ struct DeviceState {
     syncs: u64,
     synced_at: DiskTime,
     is_off: bool,
-    max_length: Option<u64>,
 }
 
 impl DeviceState {
@@ -49,8 +48,14 @@ fn to_result(outcome: IoOutcome) -> io::Result<()> {
 }
 
 impl FaultyDevice {
+    fn with_content(bytes: &[u8]) -> FaultyDevice {
+        let mut device = FaultyDevice::default();
+        device.write(0, bytes).unwrap();
+        device
+    }
+
     fn fail_at(&self, nth: u64) {
-        lock(&self.0).counter.set_faults(&[(0, nth)], None);
+        self.0.lock().counter.set_faults(&[(0, nth)], None);
     }
 
     fn cut_power_at(&self, nth: u64, from_seek: bool) {
@@ -59,17 +64,17 @@ impl FaultyDevice {
             nth,
             from_seek,
         };
-        lock(&self.0).counter.set_faults(&[], Some(point));
+        self.0.lock().counter.set_faults(&[], Some(point));
     }
 
     fn clear_faults(&self) {
-        lock(&self.0).counter.set_faults(&[], None);
+        self.0.lock().counter.set_faults(&[], None);
     }
 
     /// Discards the cache, and restores the power. `torn` is a seed that selects unsynced sectors to keep.
     fn cycle_power(&self, torn: Option<u64>) {
         self.clear_faults();
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let mut horizon = DurableHorizon::synced_at(state.synced_at);
         if let Some(seed) = torn {
             horizon = horizon.with_torn_journal(seed, state.now());
@@ -79,34 +84,24 @@ impl FaultyDevice {
     }
 
     fn durable_bytes(&self) -> Vec<u8> {
-        lock(&self.0).file.durable_bytes()
+        self.0.lock().file.durable_bytes()
     }
 }
 
-impl std::fmt::Debug for FaultyDevice {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("FaultyDevice")
-    }
-}
-
-impl BlockDevice for FaultyDevice {
-    fn len(&self) -> io::Result<u64> {
-        Ok(lock(&self.0).file.length())
+impl Disk for FaultyDevice {
+    fn length(&mut self) -> io::Result<u64> {
+        Ok(self.0.lock().file.length())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&mut self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let mut bytes = Vec::new();
-        lock(&self.0).file.read(offset, out.len() as u64, &mut bytes);
+        self.0.lock().file.read(offset, out.len() as u64, &mut bytes);
         out.copy_from_slice(&bytes);
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        let mut state = lock(&self.0);
-        if state.max_length.is_some_and(|max_length| length > max_length) {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-
+    fn grow(&mut self, length: u64) -> io::Result<()> {
+        let mut state = self.0.lock();
         let outcome = state.start_operation(None)?;
         if outcome != IoOutcome::Failed {
             let now = state.now();
@@ -115,8 +110,8 @@ impl BlockDevice for FaultyDevice {
         to_result(outcome)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        let mut state = lock(&self.0);
+    fn sync(&mut self) -> io::Result<()> {
+        let mut state = self.0.lock();
         let outcome = state.start_operation(None)?;
         let now = state.now();
         match outcome {
@@ -131,14 +126,48 @@ impl BlockDevice for FaultyDevice {
         to_result(outcome)
     }
 
-    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut state = lock(&self.0);
+    fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut state = self.0.lock();
         let outcome = state.start_operation(Some(offset..offset + bytes.len() as u64))?;
         if outcome != IoOutcome::Failed {
             let now = state.now();
             state.file.write(offset, bytes, now);
         }
         to_result(outcome)
+    }
+}
+
+type RowMap = BTreeMap<u8, Vec<u8>>;
+
+/// A map on a journal, each record of which sets some rows.
+struct Database {
+    journal: Journal,
+    rows: RowMap,
+}
+
+impl Database {
+    fn open(device: &FaultyDevice, slack_bytes: u64) -> Result<Database, OpenError> {
+        let (journal, records) = Journal::open::<RowMap>(Box::new(device.clone()), FORMAT, slack_bytes)?;
+        let rows = records.into_iter().flatten().collect();
+        Ok(Database { journal, rows })
+    }
+
+    fn set(&mut self, row: u8, value: Vec<u8>) -> io::Result<()> {
+        let record = RowMap::from([(row, value)]);
+        self.journal.append(&record)?;
+        self.rows.extend(record);
+        Ok(())
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        if self.journal.needs_compaction() {
+            self.journal.compact(&self.rows)?;
+        }
+        self.journal.sync()
+    }
+
+    fn generation(&self) -> u64 {
+        self.journal.generation()
     }
 }
 
@@ -173,7 +202,7 @@ struct Machine {
 
 impl Machine {
     /// A slack that leads to a compaction every few updates.
-    const SLACK_BYTES: u32 = 1000;
+    const SLACK_BYTES: u64 = 1000;
 
     fn new() -> Machine {
         Machine {
@@ -185,23 +214,17 @@ impl Machine {
     /// Runs a process that checks what it recovers, and then applies `updates`. It carries on after errors. Returns
     /// `true` if there was none.
     fn run_process(&mut self, updates: &[Update]) -> bool {
-        let database = match Database::open_with_slack(self.device.clone(), FORMAT, Machine::SLACK_BYTES) {
+        let mut database = match Database::open(&self.device, Machine::SLACK_BYTES) {
             Ok(database) => database,
-            Err(DatabaseOpenError::Device(_)) => return false,
+            Err(OpenError::Disk(_)) => return false,
             Err(error) => panic!("an undamaged journal should open: {error}"),
         };
-        let mut rows = database.read(RowMap::clone);
-        assert!(self.allowed.contains(&rows), "the journal should have its synced rows");
-        self.allowed = vec![rows.clone()];
+        assert!(self.allowed.contains(&database.rows), "the journal should have its synced rows");
+        self.allowed = vec![database.rows.clone()];
 
         let mut has_succeeded = true;
         for update in updates {
-            let value = vec![update.byte; update.length];
-            if set_row(&database, update.row, &value).is_ok() {
-                rows.insert(vec![update.row], value);
-            } else {
-                has_succeeded = false;
-            }
+            has_succeeded &= database.set(update.row, vec![update.byte; update.length]).is_ok();
 
             if update.syncs {
                 if database.sync().is_ok() {
@@ -209,7 +232,7 @@ impl Machine {
                 } else {
                     has_succeeded = false;
                 }
-                self.allowed.push(rows.clone());
+                self.allowed.push(database.rows.clone());
             }
         }
         has_succeeded
@@ -217,23 +240,16 @@ impl Machine {
 
     /// Opens `bytes`, which are a damaged copy of the device. Returns `true` if the journal reports the damage.
     fn detects_damage(&self, bytes: Vec<u8>) -> bool {
-        match Database::open(MemoryDevice::new(bytes), FORMAT) {
+        match Database::open(&FaultyDevice::with_content(&bytes), Machine::SLACK_BYTES) {
             Ok(database) => {
-                let has_synced_rows = database.read(|rows| self.allowed.contains(rows));
+                let has_synced_rows = self.allowed.contains(&database.rows);
                 assert!(has_synced_rows, "the journal should have its synced rows");
                 false
             }
-            Err(DatabaseOpenError::Corrupt { .. }) => true,
+            Err(OpenError::Corrupt { .. }) => true,
             Err(error) => panic!("damage should be reported as such: {error}"),
         }
     }
-}
-
-fn set_row(database: &Database, row: u8, value: &[u8]) -> io::Result<()> {
-    database.write(vec![RowChange::Set {
-        row: vec![row],
-        value: value.to_vec(),
-    }])
 }
 
 /// Returns the length of `bytes` without its trailing zeros.
@@ -292,13 +308,13 @@ proptest! {
         let mut machine = Machine::new();
         prop_assert!(machine.run_process(&updates));
         let original = machine.device.durable_bytes();
-        let header = read_header(&machine.device).unwrap().unwrap();
+        let header = read_header(&mut machine.device).unwrap().unwrap();
 
         for start in (0..used_length(&original)).step_by(SECTOR_SIZE as usize) {
             let mut bytes = original.clone();
             bytes[start..][..SECTOR_SIZE as usize].fill(0);
 
-            let synced = header.start as usize..header.synced as usize;
+            let synced = header.start as usize..header.end as usize;
             let has_lost_records = bytes[synced.clone()] != original[synced];
             // Without records, the device looks like one whose creation was interrupted.
             let has_lost_header = start == 0 && !is_blank(&bytes);
@@ -321,12 +337,12 @@ fn flipped_bit_or_truncation_never_leads_to_older_rows() {
         let mut machine = Machine::new();
         let updates: Vec<Update> = (1..=count).map(update).collect();
         assert!(machine.run_process(&updates));
-        let header = read_header(&machine.device).unwrap().unwrap();
+        let header = read_header(&mut machine.device).unwrap().unwrap();
         assert_eq!(header.generation, generation);
 
         let original = machine.device.durable_bytes();
         for offset in 0..used_length(&original) {
-            let is_synced_record = (header.start..header.synced).contains(&(offset as u64));
+            let is_synced_record = (header.start..header.end).contains(&(offset as u64));
 
             let mut flipped = original.clone();
             flipped[offset] ^= 1 << (offset % 8);
@@ -336,7 +352,7 @@ fn flipped_bit_or_truncation_never_leads_to_older_rows() {
             // An empty device is a new one.
             if offset > 0 {
                 let detects_truncation = machine.detects_damage(original[..offset].to_vec());
-                assert_eq!(detects_truncation, (offset as u64) < header.synced, "cut at {offset}");
+                assert_eq!(detects_truncation, (offset as u64) < header.end, "cut at {offset}");
             }
         }
     }
@@ -345,13 +361,13 @@ fn flipped_bit_or_truncation_never_leads_to_older_rows() {
 #[test]
 fn each_sync_takes_two_syncs_of_the_device() {
     let device = FaultyDevice::default();
-    let database = Database::open(device.clone(), FORMAT).unwrap();
+    let mut database = Database::open(&device, 32 << 10).unwrap();
 
     while database.generation() < 3 {
-        let syncs_before = lock(&device.0).syncs;
-        set_row(&database, 1, &[1; 5000]).unwrap();
+        let syncs_before = device.0.lock().syncs;
+        database.set(1, vec![1; 5000]).unwrap();
         database.sync().unwrap();
-        assert_eq!(lock(&device.0).syncs, syncs_before + 2);
+        assert_eq!(device.0.lock().syncs, syncs_before + 2);
     }
 }
 
@@ -360,61 +376,32 @@ fn power_loss_that_waits_for_a_seek_interrupts_the_next_compaction() {
     // The first compaction writes behind the journal, and the second in front of it.
     for generation in [1, 2] {
         let device = FaultyDevice::default();
-        let database = Database::open(device.clone(), FORMAT).unwrap();
-        let commit = || set_row(&database, 1, &[1; 300]).and_then(|()| database.sync());
-        commit().unwrap();
+        let mut database = Database::open(&device, 32 << 10).unwrap();
+        let commit = |database: &mut Database| database.set(1, vec![1; 300]).and_then(|()| database.sync());
+        commit(&mut database).unwrap();
         while database.generation() < generation {
-            commit().unwrap();
+            commit(&mut database).unwrap();
         }
 
         device.cut_power_at(1, true);
-        while commit().is_ok() {
+        while commit(&mut database).is_ok() {
             assert_eq!(database.generation(), generation);
         }
-        assert!(lock(&database.state).needs_compaction());
+        assert!(database.journal.needs_compaction());
     }
 }
 
 #[test]
-fn full_disk_accepts_writes_while_compaction_frees_space() {
-    let device = FaultyDevice::default();
-    lock(&device.0).max_length = Some(2 * GROWTH_STEP);
-    let database = Database::open(device, FORMAT).unwrap();
-    for number in 0..20_000u32 {
-        set_row(&database, 1, &number.to_le_bytes()).unwrap();
-        database.sync().unwrap();
-    }
-
-    let mut large_writes = Vec::new();
-    for row in 2..6 {
-        large_writes.push(set_row(&database, row, &vec![row; GROWTH_STEP as usize]));
-    }
-
-    assert_eq!(large_writes.iter().filter(|result| result.is_ok()).count(), 1);
-    assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
-}
-
-#[test]
-fn unsynced_writes_can_be_recovered_up_to_the_first_torn_one() {
-    let device = MemoryDevice::default();
-    let reopen = || {
-        let database = Database::open(device.clone(), "test").unwrap();
-        database.recover_unsynced_writes().unwrap();
-        database
+fn header_with_a_valid_checksum_but_an_impossible_range_is_corrupt() {
+    let header = Header {
+        format: FORMAT.to_owned(),
+        generation: 1,
+        start: 2 * JOURNAL_START,
+        compacted_length: 0,
+        end: JOURNAL_START,
     };
-    let keys = |database: &Database| database.read(|rows| rows.keys().flatten().copied().collect::<Vec<u8>>());
+    let mut bytes = encode_frame(HEADER_GENERATION, &header).unwrap();
+    bytes.resize(GROWTH_STEP as usize, 0);
 
-    let database = reopen();
-    set_row(&database, 1, b"kept").unwrap();
-    let torn_at = lock(&database.state).end;
-    set_row(&database, 2, b"torn").unwrap();
-    set_row(&database, 3, b"late").unwrap();
-    device.write(torn_at, &[0; 4]).unwrap();
-
-    let database = reopen();
-    assert_eq!(keys(&database), [1]);
-
-    // This record ends exactly where that of row 3 started.
-    set_row(&database, 4, b"next").unwrap();
-    assert_eq!(keys(&reopen()), [1, 4]);
+    assert!(Machine::new().detects_damage(bytes));
 }

@@ -13,7 +13,7 @@ mod unsupported_code;
 
 use schism::host::Host;
 use schism::net::Stream;
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use crate::session_store::{ApplyResult, KvStore};
 use schism_models::models::KeyValue;
 use schism_run::systems::SystemUnderTest;
 use schism_run::{CompletedRun, RunOptions, execute_target};
@@ -140,7 +140,7 @@ impl Service for SingleServer {
             if !is_leader {
                 return None;
             }
-            Some(store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
+            Some(store.lock().unwrap().apply(&command))
         };
         let port = 7;
         serve(&host, port, respond).await;

@@ -9,5 +9,6 @@
 mod harness;
 mod nondeterminism_detection;
 mod process_failures;
+mod session_store;
 mod socket_conformance;
 mod streams_and_datagrams;

@@ -3,7 +3,7 @@
 
 use crate::harness::spawn_drop_recorders;
 use schism::host::Host;
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use crate::session_store::{ApplyResult, KvStore};
 use schism_run::RunPlan;
 use schism_run::clients::ClusterSimulation;
 use schism_run::systems::client_protocol::{ClientReply, ClientRequest};
@@ -132,7 +132,7 @@ impl LeakyCluster {
             return ClientReply::Refused { hint: Some(leader) };
         }
 
-        let applied = self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS);
+        let applied = self.store.lock().unwrap().apply(&command);
 
         // These messages carry the possibly nondeterministic value into the trace. Their replies do not matter.
         for peer in self.peers() {
@@ -153,7 +153,7 @@ impl LeakyCluster {
                 acknowledged_by: host.id(),
                 term: 1,
             },
-            ApplyResult::Stale | ApplyResult::SessionExpired { .. } => ClientReply::Unknown,
+            ApplyResult::Stale => ClientReply::Unknown,
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::harness::run_service;
 use schism::host::BlockDevice;
 use schism::prelude::*;
 use schism_checks::CheckName;
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use crate::session_store::{ApplyResult, KvStore};
 use schism_run::CompletedRun;
 use schism_scenario::Scenario;
 use schism_trace::EventKind;
@@ -78,7 +78,7 @@ impl Service for SyncLoop {
             request_id: call.request_id,
             op: *call.op,
         };
-        match self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS) {
+        match self.store.lock().unwrap().apply(&command) {
             ApplyResult::Fresh(response) => CallResult::Ok(response),
             _ => CallResult::Unknown,
         }

@@ -2,7 +2,11 @@
 //! unsynced data that survives must be a prefix of the later writes.
 
 use schism_run::RunPlan;
-use schism_run::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_kv::simulation::JOURNAL_SLACK_BYTES;
+use schism_kv::simulation::sim_host::{SimDisk, SimHost};
+use schism_kv::storage::journal::OpenError;
+use schism_kv::storage::{DurableState, Storage};
+use serde::{Deserialize, Serialize};
 use schism_scenario::Scenario;
 use schism_sim::disk::block_device::BlockDevice;
 use schism_sim::executor::host_task::ProcessFuture;
@@ -36,59 +40,42 @@ impl Recovery {
     }
 }
 
-/// Returns the number in `row`, or 0 if there is no such row.
-fn read_number(database: &Database, row: &str) -> u64 {
-    let Some(bytes) = database.read(|rows| rows.get(row.as_bytes()).cloned()) else {
-        return 0;
-    };
-    String::from_utf8(bytes)
-        .unwrap()
-        .parse()
-        .expect("the row should hold a number")
+/// A counter, and data that makes its records large.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Counter {
+    count: u64,
+    /// The number of times that the padding was replaced.
+    paddings: u64,
+    padding: String,
 }
 
-fn set(row: &str, value: &str) -> RowChange {
-    RowChange::Set {
-        row: row.into(),
-        value: value.into(),
+#[derive(Clone, Serialize, Deserialize)]
+enum CounterChange {
+    Increment,
+    Pad(String),
+}
+
+impl DurableState for Counter {
+    const FORMAT: &'static str = "count 1";
+    type Change = CounterChange;
+
+    fn apply(&mut self, change: CounterChange) {
+        match change {
+            CounterChange::Increment => self.count += 1,
+            CounterChange::Pad(padding) => {
+                self.paddings += 1;
+                self.padding = padding;
+            }
+        }
     }
 }
 
-/// Returns the recovered count. Asserts that it agrees with the rows that are written together with it and just before
-/// it.
-fn read_checked_count(database: &Database) -> u64 {
-    let number = read_number(database, "count");
-    let before = read_number(database, "before");
-    assert_eq!(read_number(database, "together"), number, "writes should be atomic");
-    assert!(
-        (number..=number + 1).contains(&before),
-        "{before} was written before {number}"
-    );
-    number
-}
-
-/// Writes the count `number`, between other changes: `size` bytes of padding, and a row that is added and removed.
-fn write_count(database: &Database, number: u64, size: usize) -> std::io::Result<()> {
-    let count = number.to_string();
-    database.write(vec![set("before", &count)])?;
-    database.write(vec![set(&format!("large {}", number % 3), &"x".repeat(size))])?;
-    database.write(vec![set("count", &count), set("together", &count)])?;
-
-    let removed = format!("gone {number}").into_bytes();
-    database.write(vec![RowChange::Set {
-        row: removed.clone(),
-        value: vec![1],
-    }])?;
-    database.write(vec![RowChange::Remove {
-        first: removed.clone(),
-        last: removed,
-    }])
-}
-
 /// Increments a persistent counter forever, writing `size` bytes of padding with each increment.
-async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations>) -> Result<(), DatabaseOpenError> {
-    let database = Database::open(host.disk(), "count 1")?;
-    let mut number = read_checked_count(&database);
+async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations>) -> Result<(), OpenError> {
+    let sim_host = SimHost::new(host.clone());
+    let storage = Storage::open(sim_host, SimDisk(host.disk()), JOURNAL_SLACK_BYTES, Counter::default)?;
+    let mut number = storage.read().count;
+    assert_eq!(storage.read().paddings, number, "a commit should be atomic");
 
     let synced = observations.lock().unwrap().synced;
     let recovery = Recovery { count: number, synced };
@@ -96,9 +83,10 @@ async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations
 
     loop {
         number += 1;
-        write_count(&database, number, size)?;
+        storage.update(CounterChange::Pad("x".repeat(size)));
+        storage.update(CounterChange::Increment);
         host.sleep(Duration::from_millis(10)).await;
-        database.sync()?;
+        storage.flushed().await?;
         observations.lock().unwrap().synced = number;
     }
 }
@@ -144,7 +132,7 @@ faults = [{faults}]
 
 #[test]
 fn synced_data_survives_power_loss_at_any_operation() {
-    // Each round has five writes, a sync, a write of the header and another sync. A compaction adds one write.
+    // Each round has a write, a sync, a write of the header and another sync. Some also make the disk grow.
     for at in (1..140).step_by(9) {
         let power = r#"fault = "power_loss", target = "n1", torn = true"#;
         let first = format!("{{ {power}, at_ms = 1000, for_ms = 1000, at_operation = {at} }}");
@@ -190,9 +178,9 @@ fn recovered_data_is_durable_after_a_disk_error() {
 }
 
 /// Runs a node that syncs the byte 1 and then the byte 2 under `fault`, syncs again later, crashes, and loses power.
-/// Returns the byte that each later process reads, and whether the disk counted as synced before the crash.
-fn bytes_after_sync_under(fault: &str) -> (Vec<u8>, bool) {
-    let observed = Arc::new(Mutex::new((Vec::new(), false)));
+/// Returns the byte that each later process reads.
+fn bytes_after_sync_under(fault: &str) -> Vec<u8> {
+    let observed = Arc::new(Mutex::new(Vec::new()));
     let shared = observed.clone();
     let node = move |host: Host| -> ProcessFuture {
         let observed = shared.clone();
@@ -206,12 +194,11 @@ fn bytes_after_sync_under(fault: &str) -> (Vec<u8>, bool) {
                 let _ = disk.sync_data();
                 host.sleep(Duration::from_millis(200)).await;
                 disk.sync_data().unwrap();
-                observed.lock().unwrap().1 = host.disk_operations_if_synced().is_some();
             } else {
                 let mut byte = [0];
                 disk.read(0, &mut byte).unwrap();
                 disk.sync_data().unwrap();
-                observed.lock().unwrap().0.push(byte[0]);
+                observed.lock().unwrap().push(byte[0]);
             }
             std::future::pending().await
         })
@@ -230,9 +217,9 @@ fn data_of_a_failed_sync_is_readable_only_until_the_power_fails() {
     let failing_disk = r#"fault = "disk_errors""#;
     let slow_disk = r#"fault = "slow_disk", extra_ms = 5"#;
 
-    assert_eq!(bytes_after_sync_under(one_error), (vec![2, 1], false));
-    assert_eq!(bytes_after_sync_under(failing_disk), (vec![2, 1], false));
-    assert_eq!(bytes_after_sync_under(slow_disk), (vec![2, 2], true));
+    assert_eq!(bytes_after_sync_under(one_error), [2, 1]);
+    assert_eq!(bytes_after_sync_under(failing_disk), [2, 1]);
+    assert_eq!(bytes_after_sync_under(slow_disk), [2, 2]);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //!
 //! * [`primary_backup`]: asynchronous, synchronous and lease-based primary-backup replication.
 //! * [`quorum`]: leaderless replication with overlapping quorums.
-//! * `node_states`: the state of the nodes of these designs, stored as rows.
+//! * `node_states`, `rows`: the state of the nodes of these designs, stored as rows.
 //! * [`injected_bugs`]: bugs in the design with a lease, each exposed as a separate system.
 //! * `raft_rs`: the store on raft-rs.
 
@@ -13,6 +13,7 @@ mod node_states;
 pub mod primary_backup;
 pub mod quorum;
 mod raft_rs;
+mod rows;
 
 use primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use raft_rs::{RaftRsCluster, RaftRsVariant};

@@ -1,9 +1,11 @@
 //! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
 //! memory. It can be inspected from outside the node at any time.
 
-use schism_kv::storage::node_supervisor::{SupervisedNode, supervise};
-use schism_run::systems::row_database::{Database, DatabaseOpenError};
-use schism_run::systems::typed_rows::{self, EncodedValue};
+use schism_kv::simulation::node_supervisor::{SupervisedNode, supervise};
+use crate::rows::{EncodedValue, RowStorage, Rows};
+use schism_kv::simulation::JOURNAL_SLACK_BYTES;
+use schism_kv::simulation::sim_host::{SimDisk, SimHost};
+use schism_kv::storage::journal::OpenError;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;
 use schism_trace::HostId;
@@ -13,7 +15,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// Node state that is persisted as database rows.
+/// Node state that is persisted as rows.
 pub(crate) trait RowBackedState: Default + 'static {
     /// The type of a row key.
     type Row: DeserializeOwned;
@@ -22,7 +24,7 @@ pub(crate) trait RowBackedState: Default + 'static {
     ///
     /// # Errors
     /// Returns an error if a row is corrupt.
-    fn load(rows: &[(Self::Row, EncodedValue)]) -> Result<Self, DatabaseOpenError>;
+    fn load(rows: &[(Self::Row, EncodedValue)]) -> Result<Self, OpenError>;
 
     /// Returns the state as a key-value map.
     fn values(&self) -> BTreeMap<Key, Value>;
@@ -44,21 +46,21 @@ impl<S: RowBackedState> NodeStates<S> {
         }
     }
 
-    /// Returns a process that opens a database in the given format and loads the node's state from it. The process
-    /// passes the database and the state to `node`, and runs the resulting node.
+    /// Returns a process that loads the node's state from its disk, passes the storage and the state to `node`, and runs the
+    /// resulting node.
     pub(crate) fn process<N: SupervisedNode>(
         &self,
         host: Host,
-        format: &'static str,
-        node: impl Fn(&Host, Database, SharedNodeState<S>) -> Rc<N> + 'static,
+        node: impl Fn(&Host, RowStorage, SharedNodeState<S>) -> Rc<N> + 'static,
     ) -> ProcessFuture {
         let latest = self.latest[&host.id()].clone();
-        let start_node = async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
-            let database = Database::open(host.disk(), format)?;
-            let rows = typed_rows::load_rows(&database)?;
+        let start_node = async move |host: &Host| -> Result<Rc<N>, OpenError> {
+            let sim_host = SimHost::new(host.clone());
+            let storage = RowStorage::open(sim_host, SimDisk(host.disk()), JOURNAL_SLACK_BYTES, Rows::default)?;
+            let rows = storage.read().decode_keys()?;
             let state = Rc::new(RefCell::new(S::load(&rows)?));
             *latest.borrow_mut() = state.clone();
-            Ok(node(host, database, state))
+            Ok(node(host, storage, state))
         };
         Box::pin(supervise(host, start_node))
     }

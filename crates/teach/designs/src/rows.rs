@@ -1,82 +1,66 @@
-//! Typed access to the rows of a [`Database`].
+//! A durable map of rows, in which the designs without a log keep their state.
 
-use super::row_database::{Database, DatabaseOpenError};
-use schism_trace::postcard_encoding::encode;
-use serde::Serialize;
+use schism_kv::simulation::sim_host::SimHost;
+use schism_kv::storage::journal::OpenError;
+use schism_kv::storage::{DurableState, Storage};
+use schism_trace::postcard_encoding::{decode, encode};
 use serde::de::DeserializeOwned;
-use std::fmt::Display;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
-pub use super::row_database::RowChange;
+/// The rows of one node, on its disk.
+pub(crate) type RowStorage = Storage<SimHost, Rows>;
+
+/// A map from encoded row keys to encoded values.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Rows(BTreeMap<Vec<u8>, EncodedValue>);
+
+/// A change to the [`Rows`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum RowChange {
+    /// Sets the value of the row with an encoded key.
+    Set(Vec<u8>, EncodedValue),
+    /// Removes all rows.
+    Clear,
+}
 
 impl RowChange {
     /// Returns a change that sets the row `name` to `value`.
-    ///
-    /// # Panics
-    /// Panics if `name` or `value` cannot be serialized.
-    pub fn set(name: &impl Serialize, value: &impl Serialize) -> RowChange {
-        RowChange::Set {
-            row: encode(name),
-            value: encode(value),
+    pub(crate) fn set(name: &impl Serialize, value: &impl Serialize) -> RowChange {
+        RowChange::Set(encode(name), EncodedValue(encode(value)))
+    }
+}
+
+impl DurableState for Rows {
+    const FORMAT: &'static str = "schism rows 1";
+    type Change = RowChange;
+
+    fn apply(&mut self, change: RowChange) {
+        match change {
+            RowChange::Set(row, value) => drop(self.0.insert(row, value)),
+            RowChange::Clear => self.0.clear(),
         }
     }
 }
 
-/// Loads every row and decodes its key.
-///
-/// # Errors
-/// Returns an error if a row key cannot be decoded.
-pub fn load_rows<N: DeserializeOwned>(database: &Database) -> Result<Vec<(N, EncodedValue)>, DatabaseOpenError> {
-    let decode_key = |(row, value): (&Vec<u8>, &Vec<u8>)| {
-        let key = decode_row(format_args!("{row:?}"), row)?;
-        Ok((key, EncodedValue(value.clone())))
-    };
-    database.read(|rows| rows.iter().map(decode_key).collect())
-}
-
-/// The encoded value of a row.
-pub struct EncodedValue(Vec<u8>);
-
-impl EncodedValue {
-    /// Decodes the value. `name` identifies the row in error messages.
-    ///
-    /// # Errors
-    /// Returns an error if the value is not a `T`.
-    pub fn decode<T: DeserializeOwned>(&self, name: &str) -> Result<T, DatabaseOpenError> {
-        decode_row(name, &self.0)
+impl Rows {
+    /// Returns every row with its decoded key, or an error if a key is not an `N`.
+    pub(crate) fn decode_keys<N: DeserializeOwned>(&self) -> Result<Vec<(N, EncodedValue)>, OpenError> {
+        let decode_key = |(row, value): (&Vec<u8>, &EncodedValue)| {
+            let key = decode(row).ok_or_else(|| OpenError::corrupt(format!("the row {row:?}")))?;
+            Ok((key, value.clone()))
+        };
+        self.0.iter().map(decode_key).collect()
     }
 }
 
-/// Decodes the value of a row.
-///
-/// # Errors
-/// Returns an error if the value is not a `T`.
-pub fn decode_row<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Result<T, DatabaseOpenError> {
-    postcard::from_bytes(bytes).map_err(|_| DatabaseOpenError::Corrupt {
-        part: format!("the row `{row}`"),
-    })
-}
+/// The encoded value of a row.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct EncodedValue(Vec<u8>);
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use schism_sim::disk::block_device::MemoryDevice;
-
-    #[test]
-    fn load_returns_latest_values() {
-        let database = Database::open(MemoryDevice::default(), "test 1").unwrap();
-        let first = vec![
-            RowChange::set(&1u8, &"one"),
-            RowChange::Clear,
-            RowChange::set(&2u8, &"two"),
-        ];
-        database.write(first).unwrap();
-        database.write(vec![RowChange::set(&2u8, &"deux")]).unwrap();
-
-        let rows = load_rows::<u8>(&database).unwrap();
-        assert_eq!(rows.len(), 1);
-
-        let (key, value) = &rows[0];
-        assert_eq!(*key, 2);
-        assert_eq!(value.decode::<String>("2").unwrap(), "deux");
+impl EncodedValue {
+    /// Decodes the value, or returns an error that names the row `name` if it is not a `T`.
+    pub(crate) fn decode<T: DeserializeOwned>(&self, name: &str) -> Result<T, OpenError> {
+        decode(&self.0).ok_or_else(|| OpenError::corrupt(format!("the row `{name}`")))
     }
 }

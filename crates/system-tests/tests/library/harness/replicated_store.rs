@@ -8,7 +8,7 @@ use super::{failure_output, read_frame, run, run_service, serve, unwrapped, writ
 use schism::host::HostId;
 use schism::prelude::*;
 use schism_checks::Verdict;
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use crate::session_store::{ApplyResult, KvStore};
 use schism_trace::kv::Command;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -191,7 +191,7 @@ impl Node {
                 self.applied.push(None);
                 continue;
             };
-            let result = self.store.apply(command, DEFAULT_MAX_SESSIONS);
+            let result = self.store.apply(command);
             self.applied.push(Some(result));
         }
     }

@@ -3,7 +3,7 @@
 use super::{run_service, send_request, serve};
 use schism::prelude::*;
 use schism_checks::{CheckName, Verdict};
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS, KvStore};
+use crate::session_store::{ApplyResult, KvStore};
 use schism_run::{CompletedRun, UnmetRequirement};
 use schism_scenario::Scenario;
 use schism_trace::kv::Command;
@@ -26,7 +26,7 @@ impl Service for Unreplicated {
     async fn run_node(self: Arc<Self>, host: Host) {
         host.record_role(Role::Leader, KeyScope::All, 0);
         let store = RefCell::new(KvStore::default());
-        let apply = async move |command: Command| store.borrow_mut().apply(&command, DEFAULT_MAX_SESSIONS);
+        let apply = async move |command: Command| store.borrow_mut().apply(&command);
         serve(&host, 7, apply).await;
     }
 

@@ -5,7 +5,7 @@ use crate::primary_backup::replica::{Epoch, Replica, Update};
 use crate::primary_backup::safety_rules::{CorrectRules, PrimaryBackupRules};
 use crate::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use schism_run::systems::Deployment;
-use schism_run::systems::typed_rows::RowChange;
+use crate::rows::RowChange;
 use schism_sim::host::Host;
 use schism_trace::time::LocalTime;
 use std::time::Duration;

@@ -115,7 +115,7 @@ impl PrimaryBackupNode {
 
         if self.promised() < epoch {
             self.replica.borrow_mut().progress.promised = epoch;
-            self.queue.push(self.replica.borrow().progress_change());
+            self.storage.update(self.replica.borrow().progress_change());
             self.step_down();
         }
     }
@@ -221,7 +221,7 @@ impl PrimaryBackupNode {
     /// Applies the next update to `replica`, queues its changes for the disk, and records it.
     pub(super) fn apply_update(&self, replica: &mut Replica, update: &Update) {
         for row in replica.apply(update) {
-            self.queue.push(row);
+            self.storage.update(row);
         }
         self.host.record_apply(update.request_id, update.key);
         self.record_state(replica);
@@ -236,7 +236,7 @@ impl PrimaryBackupNode {
         // The rules decide whether an update that this node has already passed has any effect.
         for late in updates.iter().filter(|update| update.position.index <= current.index) {
             if let Some(row) = self.config.rules.apply_late(&mut replica, late) {
-                self.queue.push(row);
+                self.storage.update(row);
             }
         }
 
@@ -250,7 +250,7 @@ impl PrimaryBackupNode {
 
         if replica.progress.synced_epoch < epoch && replica.progress.position.index >= start_index {
             replica.progress.synced_epoch = epoch;
-            self.queue.push(replica.progress_change());
+            self.storage.update(replica.progress_change());
         }
     }
 
@@ -281,7 +281,7 @@ impl PrimaryBackupNode {
         replica.progress.synced_epoch = epoch;
 
         for row in replica.snapshot_changes() {
-            self.queue.push(row);
+            self.storage.update(row);
         }
         for (request_id, key) in replica.commands() {
             self.host.record_apply(request_id, key);

@@ -53,8 +53,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The value of the `format` row on disk.
-const STORAGE_FORMAT: &str = "schism primary-backup storage 1";
 
 /// The acknowledgement and failover policy of a primary-backup cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,8 +137,8 @@ impl Cluster for PrimaryBackupCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states
-            .process(host, STORAGE_FORMAT, move |host, database, replica| {
-                PrimaryBackupNode::new(host, config.clone(), database, replica)
+            .process(host, move |host, storage, replica| {
+                PrimaryBackupNode::new(host, config.clone(), storage, replica)
             })
     }
 

@@ -5,10 +5,8 @@ use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
 use super::{ClusterConfig, ReplicationPolicy};
 use crate::node_states::SharedNodeState;
-use schism_kv::storage::node_supervisor;
-use schism_kv::storage::write_queue::WriteQueue;
-use schism_run::systems::row_database::Database;
-use schism_run::systems::typed_rows::RowChange;
+use schism_kv::simulation::node_supervisor;
+use crate::rows::RowStorage;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::postcard_encoding::{decode, encode};
@@ -52,7 +50,7 @@ impl VolatileState {
 pub(super) struct PrimaryBackupNode {
     pub host: Host,
     pub config: Rc<ClusterConfig>,
-    pub queue: WriteQueue<RowChange>,
+    pub storage: RowStorage,
     pub replica: SharedNodeState<Replica>,
     pub volatile: RefCell<VolatileState>,
     /// Notified on every state change that a task may be waiting for.
@@ -67,7 +65,7 @@ impl PrimaryBackupNode {
     pub(crate) fn new(
         host: &Host,
         config: Rc<ClusterConfig>,
-        database: Database,
+        storage: RowStorage,
         replica: SharedNodeState<Replica>,
     ) -> Rc<PrimaryBackupNode> {
         let now = host.local_time();
@@ -101,7 +99,7 @@ impl PrimaryBackupNode {
             is_serving: false,
         };
         Rc::new(PrimaryBackupNode {
-            queue: WriteQueue::new(host.clone(), database, Database::write),
+            storage,
             host: host.clone(),
             config,
             replica,
@@ -125,7 +123,7 @@ impl PrimaryBackupNode {
     /// Waits until all changes so far are durable. Returns `None` if the disk has failed, in which case the process
     /// exits.
     pub(crate) async fn flushed(&self) -> Option<()> {
-        let flushed = self.queue.flushed().await;
+        let flushed = self.storage.flushed().await;
         if flushed.is_err() {
             self.has_failed.set(true);
             self.changed.notify_waiters();

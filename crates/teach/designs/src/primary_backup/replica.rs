@@ -3,9 +3,8 @@
 //! The primary executes commands and replicates their effects.
 
 use crate::node_states::RowBackedState;
-use schism_kv::kv::ClientSession;
-use schism_run::systems::row_database::DatabaseOpenError;
-use schism_run::systems::typed_rows::{EncodedValue, RowChange};
+use schism_kv::storage::journal::OpenError;
+use crate::rows::{EncodedValue, RowChange};
 use schism_trace::kv::{Command, Key, RequestId, Response, Value};
 use schism_trace::postcard_encoding::{decode, encode, hash};
 use schism_trace::time::WallTime;
@@ -66,6 +65,15 @@ pub struct KeyRecord {
     pub timestamp: WallTime,
     /// The ID of the command that performed the write.
     pub request_id: RequestId,
+}
+
+/// The last command of a client session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClientSession {
+    /// Its sequence number.
+    pub last: u64,
+    /// Its response, which is returned again if the command is retried.
+    pub outcome: Response,
 }
 
 /// The last command of a session.
@@ -141,7 +149,7 @@ impl Default for Replica {
 impl RowBackedState for Replica {
     type Row = RowKey;
 
-    fn load(rows: &[(RowKey, EncodedValue)]) -> Result<Replica, DatabaseOpenError> {
+    fn load(rows: &[(RowKey, EncodedValue)]) -> Result<Replica, OpenError> {
         let mut replica = Replica::default();
         for (row, encoded) in rows {
             match row {

@@ -1,7 +1,7 @@
 //! The protocol decisions that injected bugs override. Safety depends on each of them.
 
 use super::replica::{Epoch, Replica, Update};
-use schism_run::systems::typed_rows::RowChange;
+use crate::rows::RowChange;
 use schism_sim::host::Host;
 use schism_trace::time::LocalTime;
 use std::time::Duration;

@@ -139,7 +139,7 @@ impl PrimaryBackupNode {
             Some(state) if is_newer(&state, &replica) => self.replace_state(&mut replica, state, epoch),
             _ => {
                 replica.progress.synced_epoch = epoch;
-                self.queue.push(replica.progress_change());
+                self.storage.update(replica.progress_change());
             }
         }
     }

@@ -39,8 +39,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The format identifier stored on each disk.
-const STORAGE_FORMAT: &str = "schism quorum storage 1";
 
 /// The safety-critical behaviour of a node. Tests change it to verify that the checks detect the bug.
 #[derive(Clone, Copy)]
@@ -113,8 +111,8 @@ impl Cluster for QuorumCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states
-            .process(host, STORAGE_FORMAT, move |host, database, replica| {
-                QuorumNode::new(host, config.clone(), database, replica)
+            .process(host, move |host, storage, replica| {
+                QuorumNode::new(host, config.clone(), storage, replica)
             })
     }
 

@@ -3,10 +3,9 @@
 use super::QuorumConfig;
 use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::node_states::SharedNodeState;
-use schism_kv::storage::node_supervisor;
-use schism_kv::storage::write_queue::WriteQueue;
-use schism_run::systems::row_database::Database;
-use schism_run::systems::typed_rows::RowChange;
+use schism_kv::simulation::node_supervisor;
+use crate::rows::RowStorage;
+use crate::rows::RowChange;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::kv::{Key, RequestId};
@@ -21,7 +20,7 @@ use tokio::sync::Notify;
 pub(super) struct QuorumNode {
     pub host: Host,
     pub config: Rc<QuorumConfig>,
-    queue: WriteQueue<RowChange>,
+    storage: RowStorage,
     replica: SharedNodeState<Replica>,
     /// The last version of each key that was recorded in the trace.
     recorded_versions: RefCell<BTreeMap<Key, Version>>,
@@ -37,11 +36,11 @@ impl QuorumNode {
     pub(crate) fn new(
         host: &Host,
         config: Rc<QuorumConfig>,
-        database: Database,
+        storage: RowStorage,
         replica: SharedNodeState<Replica>,
     ) -> Rc<QuorumNode> {
         Rc::new(QuorumNode {
-            queue: WriteQueue::new(host.clone(), database, Database::write),
+            storage,
             host: host.clone(),
             config,
             replica,
@@ -147,7 +146,7 @@ impl QuorumNode {
 
     fn write(&self, change: Option<RowChange>) {
         if let Some(change) = change {
-            self.queue.push(change);
+            self.storage.update(change);
             self.changes.set(self.changes.get() + 1);
         }
     }
@@ -159,7 +158,7 @@ impl QuorumNode {
             return Some(());
         }
 
-        if self.queue.flushed().await.is_err() {
+        if self.storage.flushed().await.is_err() {
             self.has_failed.set(true);
             self.failure.notify_one();
             return None;

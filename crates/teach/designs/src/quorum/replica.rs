@@ -2,8 +2,8 @@
 //! right to execute each command.
 
 use crate::node_states::RowBackedState;
-use schism_run::systems::row_database::DatabaseOpenError;
-use schism_run::systems::typed_rows::{EncodedValue, RowChange};
+use schism_kv::storage::journal::OpenError;
+use crate::rows::{EncodedValue, RowChange};
 use schism_trace::kv::{Key, RequestId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ pub(crate) struct Replica {
 impl RowBackedState for Replica {
     type Row = ReplicaRowKey;
 
-    fn load(rows: &[(ReplicaRowKey, EncodedValue)]) -> Result<Replica, DatabaseOpenError> {
+    fn load(rows: &[(ReplicaRowKey, EncodedValue)]) -> Result<Replica, OpenError> {
         let mut replica = Replica::default();
         for (row, encoded) in rows {
             match row {

@@ -5,8 +5,6 @@
 //! and responds to clients from a copy of its state machine. raft-rs and the followers do not learn of the commit.
 
 use super::replica::{Completion, Replica};
-use super::storage::Effects;
-use schism_kv::kv::DEFAULT_MAX_SESSIONS;
 use schism_sim::host::lock;
 
 /// Commits the entries that are on a majority but that raft-rs has not committed, and returns their results.
@@ -23,7 +21,7 @@ pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {
     let mut completed = Vec::new();
     for (_, entry) in lock(&replica.state.disk).log.range(first..=on_majority) {
         replica.recorder.record_commit(entry.at);
-        let result = machine.apply(entry.clone(), DEFAULT_MAX_SESSIONS, &mut Effects::default());
+        let result = machine.apply(entry);
         if let (Some(command), Some(result)) = (entry.command(), result) {
             completed.push(Completion::Command { command, result, term });
         }

@@ -5,12 +5,13 @@ use super::membership_changes::MembershipChanges;
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
 use super::replica::{Completion, Replica};
-use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
+use super::durable_state::{Disk, Machine, NodeState};
+use super::storage::RaftRsStorage;
 use super::{RaftRsNodeConfig, RaftRsVariant, StateMachineSlot, commit_by_counting};
 use schism_faults::effect::ElectionFault;
-use schism_kv::storage::disk_layout;
-use schism_kv::storage::durability_probe::durability_probe;
-use schism_kv::storage::write_queue::WriteQueue;
+use schism_kv::raft::node_id::Bootstrap;
+use schism_kv::simulation::JOURNAL_SLACK_BYTES;
+use schism_kv::simulation::sim_host::SimHost;
 use schism_run::systems::MembershipChange;
 use schism_sim::host::Host;
 use schism_trace::kv::{Op, Response};
@@ -64,22 +65,21 @@ impl RaftRsDriver {
         slot: &StateMachineSlot,
         link: Option<Rc<DatagramLink>>,
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
-        let database = disk_layout::open_database::<RaftRs>(host.disk())?;
-        let (mut disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
-        config.bootstrap[&host.id()].load_or_create_incarnation(host, &database, &mut disk)?;
+        let storage = config.bootstrap[&host.id()].open_storage(|bootstrap| {
+            let initial = || NodeState {
+                disk: Disk {
+                    is_joining: bootstrap == Bootstrap::ExistingCluster,
+                    ..Disk::default()
+                },
+                machine: Machine {
+                    membership: config.initial_members.clone(),
+                    ..Machine::default()
+                },
+            };
+            SimHost::new(host.clone()).open_probed_storage(JOURNAL_SLACK_BYTES, initial)
+        })?;
 
-        let queue =
-            WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
-
-        // A node that has stored no membership yet starts with the initial one.
-        if machine.membership.voters.is_empty() {
-            machine.membership = config.initial_members.clone();
-            queue.push(Change::Apply(Effects {
-                membership: Some(config.initial_members.clone()),
-                ..Effects::default()
-            }));
-        }
-
+        let NodeState { disk, machine } = storage.read().clone();
         let state = RaftRsStorage {
             disk: Arc::new(Mutex::new(disk)),
             machine: Arc::new(Mutex::new(machine)),
@@ -89,7 +89,7 @@ impl RaftRsDriver {
         Ok(RaftRsDriver {
             host: host.clone(),
             variant: config.variant,
-            replica: Replica::new(host, config, state, queue, link)?,
+            replica: Replica::new(host, config, state, storage, link)?,
             pending: PendingProposals::default(),
             reads: PendingReads::default(),
             membership_changes: MembershipChanges::default(),

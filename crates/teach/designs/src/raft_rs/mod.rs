@@ -15,7 +15,7 @@
 //! * `driver`: starts raft-rs and serves clients.
 //! * `pending_requests`: client requests that await a response.
 //! * `replica`: the `Ready` loop.
-//! * `storage`: the persistent state.
+//! * `durable_state`, `storage`: the persistent state, and raft-rs's view of it.
 //! * `commit_by_counting`: the bug of the Raft paper's figure 8.
 //! * `membership_changes`: membership changes by joint consensus.
 //! * `message_codec`: message encoding, and the fields of messages for reports.
@@ -26,6 +26,7 @@
 mod commit_by_counting;
 mod datagram_link;
 mod driver;
+mod durable_state;
 mod membership_changes;
 mod message_codec;
 mod node_event_loop;
@@ -39,9 +40,9 @@ use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
 use node_event_loop::RaftRsNode;
 use schism_faults::kinds::FaultKindId;
-use schism_kv::storage::bootstrap::BootstrapFlag;
-use schism_kv::storage::node_supervisor;
-use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use schism_kv::simulation::bootstrap::BootstrapFlag;
+use schism_kv::simulation::node_supervisor;
+use schism_kv::simulation::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, protocol};
 use schism_run::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest, client_protocol,
@@ -58,7 +59,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use storage::{Machine, Members};
+use durable_state::Machine;
+use storage::Members;
 
 /// The number of raft-rs ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 10;
@@ -233,7 +235,7 @@ impl Cluster for RaftRsCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         match &*self.state_machines[&node].borrow() {
-            Some(machine) => Some(lock(machine).store.values().clone()),
+            Some(machine) => Some(protocol::to_values(lock(machine).store.values())),
             None => Some(BTreeMap::new()),
         }
     }

@@ -5,7 +5,7 @@ use super::driver::RaftRsDriver;
 use super::peer_mailbox::Mailbox;
 use super::pending_requests::{PendingRequest, ResponseSender};
 use schism_faults::effect::ElectionFault;
-use schism_kv::storage::node_supervisor;
+use schism_kv::simulation::node_supervisor;
 use schism_run::systems::MembershipChange;
 use schism_run::systems::client_protocol::ClientRequest;
 use schism_sim::host::Host;

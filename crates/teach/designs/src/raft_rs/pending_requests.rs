@@ -1,6 +1,7 @@
 //! Client requests that are waiting for a command to be applied or a read to be confirmed.
 
 use schism_kv::kv::ApplyResult;
+use schism_kv::simulation::protocol;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_sim::host::Host;
 use schism_trace::HostId;
@@ -50,11 +51,11 @@ impl PendingProposals {
     /// Responds to the requests for `command`, which was applied in `term`.
     pub(crate) fn complete(&mut self, host: &Host, command: &Command, applied: ApplyResult, term: u64) {
         for request in self.proposed.remove(&command.request_id).unwrap_or_default() {
-            let reply = match applied {
-                ApplyResult::Fresh(outcome) | ApplyResult::Repeated(outcome) => {
-                    acknowledge(host, command, outcome, term)
+            let reply = match &applied {
+                ApplyResult::Fresh(response) | ApplyResult::Repeated(response) => {
+                    acknowledge(host, command, protocol::to_response(command.op, response), term)
                 }
-                ApplyResult::SessionExpired { newest_session } => ClientReply::SessionExpired { newest_session },
+                &ApplyResult::SessionExpired { newest_session } => ClientReply::SessionExpired { newest_session },
                 ApplyResult::Stale => ClientReply::Unknown,
             };
             request.respond(&reply);

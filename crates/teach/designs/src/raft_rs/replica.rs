@@ -5,16 +5,18 @@ use super::datagram_link::DatagramLink;
 use super::message_codec::{self, LeadersByTerm};
 use super::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
 use super::storage::{
-    Change, Disk, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
+    EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, Vote,
 };
 use super::trace_recorder::{TraceRecorder, host_id};
 use super::{RaftRsNodeConfig, RaftRsVariant};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{INVALID_ID, RawNode, ReadState, Ready, SnapshotStatus, StateRole};
-use schism_kv::kv::{ApplyResult, DEFAULT_MAX_SESSIONS};
-use schism_kv::storage::state_types::Incarnation;
-use schism_kv::storage::write_queue::WriteQueue;
+use super::durable_state::{Change, Disk, Machine, NodeState, StoredSnapshot};
+use schism_kv::kv::ApplyResult;
+use schism_kv::simulation::protocol;
+use schism_kv::simulation::sim_host::SimHost;
+use schism_kv::storage::Storage;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::kv::{Command, Value};
 use schism_trace::postcard_encoding::{decode, encode};
@@ -43,7 +45,7 @@ pub(crate) struct Replica {
     host: Host,
     pub raw: RawNode<RaftRsStorage>,
     pub state: RaftRsStorage,
-    queue: WriteQueue<Change>,
+    storage: Storage<SimHost, NodeState>,
     link: Option<Rc<DatagramLink>>,
     variant: RaftRsVariant,
     leaders: LeadersByTerm,
@@ -93,7 +95,7 @@ impl Replica {
         host: &Host,
         node_config: &RaftRsNodeConfig,
         state: RaftRsStorage,
-        queue: WriteQueue<Change>,
+        storage: Storage<SimHost, NodeState>,
         link: Option<Rc<DatagramLink>>,
     ) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;
@@ -118,7 +120,7 @@ impl Replica {
             host: host.clone(),
             raw,
             state,
-            queue,
+            storage,
             link,
             variant: node_config.variant,
             leaders,
@@ -183,7 +185,7 @@ impl Replica {
     /// Returns `true` if this node has a new disk and has not caught up with a leader yet. It then takes no part in
     /// elections, because it knows only outdated configurations, in which it may form a majority with other such nodes.
     pub(crate) fn is_joining(&self) -> bool {
-        lock(&self.state.disk).incarnation != Some(Incarnation::Founder)
+        lock(&self.state.disk).is_joining
     }
 
     /// Ends [`Replica::is_joining`] if `message` shows that this node has committed as much as the leader.
@@ -194,8 +196,8 @@ impl Replica {
 
         if is_current_append && raft.raft_log.committed >= message.commit {
             // Here, a node keeps its ID, so it now takes the place of the founding member.
-            lock(&self.state.disk).incarnation = Some(Incarnation::Founder);
-            self.enqueue(Change::Incarnation(Incarnation::Founder));
+            lock(&self.state.disk).is_joining = false;
+            self.enqueue(Change::Joined);
         }
     }
 
@@ -383,7 +385,7 @@ impl Replica {
             self.recorder.record_truncate(from);
         }
         if ready.must_sync() {
-            self.queue.flushed().await?;
+            self.storage.flushed().await?;
         }
 
         self.recorder.record_append(&entries);
@@ -395,7 +397,7 @@ impl Replica {
     }
 
     fn enqueue(&self, change: Change) {
-        self.queue.push(change);
+        self.storage.update(change);
     }
 
     /// Sends the messages as datagrams if the node has a link for them, and otherwise through `batch`.
@@ -493,40 +495,34 @@ impl Replica {
         let upto = entry.at;
 
         disk.committed = Some(upto);
-        self.enqueue(Change::Committed(Some(upto)));
+        self.enqueue(Change::Committed(upto));
         self.recorder.record_commit(upto);
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {
-        if entries.is_empty() {
-            return;
-        }
-
-        let mut effects = Effects::default();
         for entry in entries {
             let logged = lock(&self.state.disk).log.get(&entry.index).cloned();
             let stored = logged.unwrap_or_else(|| self.to_stored_entry(entry));
-            self.apply_entry(&stored, &mut effects);
+            self.apply_entry(&stored);
         }
-
-        // Do not wait for this write: if it is lost, the entries are reapplied from the log.
-        self.enqueue(Change::Apply(effects));
     }
 
-    fn apply_entry(&mut self, entry: &StoredEntry, effects: &mut Effects) {
-        let result = lock(&self.state.machine).apply(entry.clone(), DEFAULT_MAX_SESSIONS, effects);
-        self.recorder.record_apply(entry, result);
+    fn apply_entry(&mut self, entry: &StoredEntry) {
+        let result = lock(&self.state.machine).apply(entry);
+        // Do not wait for this write: if it is lost, the entry is applied again from the log.
+        self.enqueue(Change::Apply(entry.clone()));
+        self.recorder.record_apply(entry, result.as_ref());
 
         if let (Some(command), Some(result)) = (entry.command(), result) {
             let term = entry.at.term;
             self.completed.push(Completion::Command { command, result, term });
         }
         if entry.kind == EntryKind::Members {
-            self.apply_membership_change(entry, effects);
+            self.apply_membership_change(entry);
         }
     }
 
-    fn apply_membership_change(&mut self, entry: &StoredEntry, effects: &mut Effects) {
+    fn apply_membership_change(&mut self, entry: &StoredEntry) {
         let change = ConfChangeV2::parse_from_bytes(&entry.data).unwrap_or_default();
 
         // raft-rs rejects a change that is invalid in the current configuration. The membership then stays unchanged.
@@ -539,7 +535,8 @@ impl Replica {
             if members.voters != machine.membership.voters || members.outgoing != machine.membership.outgoing {
                 self.host.record(EventKind::VotersChanged);
             }
-            machine.set_membership(members, effects);
+            machine.membership = members.clone();
+            self.enqueue(Change::Members(members));
         }
 
         self.completed.push(Completion::Members(decode(&change.context)));
@@ -567,7 +564,7 @@ impl Replica {
             },
             data: snapshot.data.to_vec(),
         };
-        let machine = stored.decode_state().map_err(io::Error::other)?;
+        let machine: Machine = decode(&stored.data).ok_or_else(|| io::Error::other("the snapshot cannot be decoded"))?;
 
         // Replace the state in memory. The whole log is dropped, including any entries after the snapshot.
         let has_later_entries = {
@@ -584,10 +581,10 @@ impl Replica {
         // Make the same changes on the disk.
         self.enqueue(Change::Truncate(upto.index + 1));
         self.enqueue(Change::Purge(upto));
-        self.enqueue(Change::Committed(Some(upto)));
-        self.enqueue(Change::ReplaceState(Box::new(machine)));
+        self.enqueue(Change::Committed(upto));
+        self.enqueue(Change::ReplaceMachine(machine));
         self.enqueue(Change::Snapshot(stored.clone()));
-        self.queue.flushed().await?;
+        self.storage.flushed().await?;
 
         if has_later_entries {
             self.recorder.record_truncate(upto.index + 1);
@@ -604,13 +601,13 @@ impl Replica {
             return Ok(());
         }
 
-        let stored = lock(&self.state.machine).snapshot().map_err(io::Error::other)?;
+        let stored = lock(&self.state.machine).snapshot();
         lock(&self.state.disk).snapshot = Some(stored.clone());
         self.enqueue(Change::Snapshot(stored.clone()));
 
         let covered_index = stored.meta.upto.map_or(0, |upto| upto.index);
         let purged = self.purge(covered_index.saturating_sub(self.retained_entries));
-        self.queue.flushed().await?;
+        self.storage.flushed().await?;
 
         self.recorder.record_snapshot_built(stored.meta.upto, &stored.data);
         if let Some(upto) = purged {
@@ -636,7 +633,8 @@ impl Replica {
 
     /// Returns the value of `command`'s key in the local state machine.
     pub(crate) fn read_value(&self, command: &Command) -> Option<Value> {
-        lock(&self.state.machine).store.get(command.op.key())
+        let key = protocol::from_key(command.op.key());
+        lock(&self.state.machine).store.values().get(&key).map(protocol::to_value)
     }
 
     /// Proposes `command`.

@@ -1,29 +1,14 @@
 //! The persistent state of a raft-rs node and its `Storage` implementation.
 
+use super::durable_state::{Disk, Machine, StoredSnapshot};
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
-use schism_kv::storage::state_types::{self, EngineTypes, LogPayload};
 use schism_sim::host::lock;
 use schism_trace::kv::Command;
 use schism_trace::postcard_encoding::decode;
-use schism_trace::{HostId, LogPosition};
+use schism_trace::LogPosition;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
-
-/// The marker type that selects the storage types for raft-rs.
-#[derive(Debug, Clone)]
-pub(crate) struct RaftRs;
-
-/// The persistent state other than the state machine.
-pub(crate) type Disk = state_types::DurableLog<RaftRs>;
-/// The state machine.
-pub(crate) type Machine = state_types::AppliedState<RaftRs>;
-/// A change to the persistent state.
-pub(crate) type Change = state_types::StateChange<RaftRs>;
-/// The changes made by applying entries.
-pub(crate) type Effects = state_types::ApplyEffects<RaftRs>;
-/// A snapshot on disk.
-pub(crate) type StoredSnapshot = state_types::StoredSnapshot<RaftRs>;
 
 /// The current term and the vote cast in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,44 +124,6 @@ pub(crate) struct SnapshotMetadata {
     pub members: Members,
 }
 
-impl EngineTypes for RaftRs {
-    const FORMAT: &'static str = "schism raft-rs storage 1";
-    type Vote = Vote;
-    type Position = LogPosition;
-    type Members = Members;
-    type Entry = StoredEntry;
-    type SnapshotMeta = SnapshotMetadata;
-
-    fn index(position: &LogPosition) -> u64 {
-        position.index
-    }
-
-    fn position(entry: &StoredEntry) -> LogPosition {
-        entry.at
-    }
-
-    fn trace_position(position: &LogPosition) -> LogPosition {
-        *position
-    }
-
-    fn term_and_candidate(vote: &Vote) -> (u64, HostId) {
-        (vote.term, HostId(vote.candidate as u16))
-    }
-
-    /// Treats a membership change as a no-op. Only raft-rs can compute the new membership, so the replica applies it
-    /// separately.
-    fn payload(entry: StoredEntry) -> LogPayload<RaftRs> {
-        entry.command().map_or(LogPayload::Blank, LogPayload::Command)
-    }
-
-    fn snapshot_meta(applied: Option<LogPosition>, members: &Members) -> SnapshotMetadata {
-        SnapshotMetadata {
-            upto: applied,
-            members: members.clone(),
-        }
-    }
-}
-
 /// The in-memory copy of a node's persistent state, shared with raft-rs.
 #[derive(Clone)]
 pub(crate) struct RaftRsStorage {
@@ -275,9 +222,10 @@ impl Storage for RaftRsStorage {
             return Ok(to_raft_snapshot(latest));
         }
 
-        match lock(&self.machine).snapshot() {
-            Ok(built) if is_usable(&built) => Ok(to_raft_snapshot(&built)),
-            _ => Err(StorageError::SnapshotTemporarilyUnavailable.into()),
+        let built = lock(&self.machine).snapshot();
+        if !is_usable(&built) {
+            return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         }
+        Ok(to_raft_snapshot(&built))
     }
 }

@@ -3,7 +3,7 @@
 use super::storage::{Members, RaftRs, RaftRsStorage, StoredEntry};
 use raft::{Raft, StateRole};
 use schism_kv::kv::ApplyResult;
-use schism_kv::storage::state_fields::describe_applied_state;
+use super::durable_state::describe_machine;
 use schism_sim::host::Host;
 use schism_trace::postcard_encoding::hash;
 use schism_trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role, rng};
@@ -206,7 +206,7 @@ impl TraceRecorder {
     }
 
     /// Records that `entry` was applied.
-    pub(crate) fn record_apply(&self, entry: &StoredEntry, applied: Option<ApplyResult>) {
+    pub(crate) fn record_apply(&self, entry: &StoredEntry, applied: Option<&ApplyResult>) {
         let command = entry.command();
         self.host.record(EventKind::ApplyEntry {
             at: entry.at,
@@ -238,7 +238,7 @@ impl TraceRecorder {
     pub(crate) fn record_snapshot_built(&self, upto: Option<LogPosition>, data: &[u8]) {
         self.host.record(EventKind::SnapshotBuilt {
             upto,
-            payload: Some(describe_applied_state::<RaftRs>(&self.host, data.to_vec())),
+            payload: Some(describe_machine(&self.host, data)),
         });
     }
 
