@@ -356,7 +356,10 @@ mod tests {
 
         assert_eq!(apply(&mut store, None, delete_if("Ben")), Fresh(mismatch(Some("Ana"))));
         assert_eq!(apply(&mut store, None, delete_if("Ana")), Fresh(Response::Written));
-        assert_eq!(apply(&mut store, None, Op::Delete(Condition::Present)), Fresh(mismatch(None)));
+        assert_eq!(
+            apply(&mut store, None, Op::Delete(Condition::Present)),
+            Fresh(mismatch(None))
+        );
     }
 
     #[test]

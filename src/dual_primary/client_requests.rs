@@ -19,7 +19,10 @@ impl<H: Host> Node<H> {
         }
 
         let indeterminate = indeterminate_reply(&command);
-        match self.call(holder, &Request::Forward(command), self.layout.takeover_after).await {
+        match self
+            .call(holder, &Request::Forward(command), self.layout.takeover_after)
+            .await
+        {
             Ok(reply) => {
                 self.on_response(holder);
                 reply
@@ -40,7 +43,8 @@ impl<H: Host> Node<H> {
         };
 
         let upto = self.memory.borrow().peer_table.backlog_end();
-        let is_stored = self.storage.flushed().await.is_ok() && self.wait_for_local_replication(shard, term, upto).await;
+        let is_stored =
+            self.storage.flushed().await.is_ok() && self.wait_for_local_replication(shard, term, upto).await;
         if !is_stored {
             return indeterminate_reply(command);
         }

@@ -258,7 +258,11 @@ mod tests {
         let (_, late) = apply(&mut behind, &command(OTHER_SESSION, 1, put("Ben")), 10, N2);
         ahead.merge(ahead.newer_part(&late));
 
-        assert_eq!(value(&ahead), "Ben", "the later write should win although its clock is behind");
+        assert_eq!(
+            value(&ahead),
+            "Ben",
+            "the later write should win although its clock is behind"
+        );
     }
 
     #[test]

@@ -138,7 +138,11 @@ mod tests {
         };
 
         ShardLayout::new(&Config {
-            sites: vec![site(first, &[1, 2]), site(SiteRole::Witness, &[5]), site(SiteRole::Home, &[3, 4])],
+            sites: vec![
+                site(first, &[1, 2]),
+                site(SiteRole::Witness, &[5]),
+                site(SiteRole::Home, &[3, 4]),
+            ],
             heartbeat: Duration::from_millis(1),
             takeover_after: Duration::from_millis(1),
         })

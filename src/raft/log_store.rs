@@ -216,7 +216,10 @@ impl<H: Host> RaftLogStorage<TypeConfig<H>> for LogStore<H> {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let purged = self.storage.read().purged;
-        assert!(purged.index() <= Some(log_id.index), "purged entries should never return");
+        assert!(
+            purged.index() <= Some(log_id.index),
+            "purged entries should never return"
+        );
         self.storage.update(Change::Purge(log_id));
         Ok(())
     }

@@ -85,7 +85,11 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
 
         let is_witness = config.witnesses.contains(&id.number);
         if is_witness {
-            host.spawn(witness::hand_over_leadership(host.clone(), raft.clone(), config.witnesses.clone()));
+            host.spawn(witness::hand_over_leadership(
+                host.clone(),
+                raft.clone(),
+                config.witnesses.clone(),
+            ));
         }
 
         Ok(Node {

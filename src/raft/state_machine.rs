@@ -77,7 +77,10 @@ impl<H: Host> StateMachine<H> {
     fn apply_entry(&self, entry: Entry) -> Option<ApplyResult> {
         let log_id = entry.log_id;
         let mut state = self.state.lock();
-        assert!(state.applied.next_index() <= log_id.index, "no entry should be applied twice");
+        assert!(
+            state.applied.next_index() <= log_id.index,
+            "no entry should be applied twice"
+        );
         state.applied = Some(log_id);
 
         let command = match entry.payload {

@@ -13,7 +13,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Transfers the leadership to a node that is not among `witnesses`, whenever this node has it. Ends when `raft` stops.
-pub(super) async fn hand_over_leadership<H: Host>(host: H, raft: Raft<TypeConfig<H>, impl RaftStateMachine<TypeConfig<H>>>, witnesses: BTreeSet<NodeNumber>) {
+pub(super) async fn hand_over_leadership<H: Host>(
+    host: H,
+    raft: Raft<TypeConfig<H>, impl RaftStateMachine<TypeConfig<H>>>,
+    witnesses: BTreeSet<NodeNumber>,
+) {
     let transfer_timeout = Duration::from_millis(raft.config().election_timeout_max);
     let mut metrics = raft.metrics();
     loop {

@@ -97,8 +97,13 @@ impl Cluster for DualPrimaryCluster {
         let machine = &self.machines[&host.id()];
         let sim_host = SimHost::without_disk_latency(host.clone());
         let initial = || PersistentState::new(&self.layout);
-        let storage = Storage::open(sim_host.clone(), SimDisk(machine.disk.clone()), JOURNAL_SLACK_BYTES, initial)
-            .expect("a disk in memory should not fail");
+        let storage = Storage::open(
+            sim_host.clone(),
+            SimDisk(machine.disk.clone()),
+            JOURNAL_SLACK_BYTES,
+            initial,
+        )
+        .expect("a disk in memory should not fail");
         machine.state.replace(storage.state());
 
         let layout = self.layout.clone();

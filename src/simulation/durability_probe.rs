@@ -51,7 +51,11 @@ impl LogOutline {
             (Some(before), Some(after)) => before.term == after.term && before.index <= after.index,
             _ => false,
         };
-        keeps_entries && LogOutline { last: self.last, ..earlier } == self
+        keeps_entries
+            && LogOutline {
+                last: self.last,
+                ..earlier
+            } == self
     }
 }
 

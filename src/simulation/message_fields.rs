@@ -60,7 +60,10 @@ fn append_fields(request: &AppendEntriesRequest<Config>) -> String {
     let term = request.vote.leader_id.term;
     let previous = position("prev_log", request.prev_log_id);
     let commit = json!(request.leader_commit.map(|id| id.index));
-    format!(r#""term":{term},{previous},"entries":[{}],"leader_commit":{commit}"#, entries.join(","))
+    format!(
+        r#""term":{term},{previous},"entries":[{}],"leader_commit":{commit}"#,
+        entries.join(",")
+    )
 }
 
 fn vote_fields(request: &VoteRequest<Config>) -> String {

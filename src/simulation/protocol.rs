@@ -34,8 +34,13 @@ pub fn to_value(bytes: &Bytes) -> testbed::Value {
 }
 
 /// Returns the testbed's form of key-value pairs.
-pub fn to_values<'a>(pairs: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>) -> BTreeMap<testbed::Key, testbed::Value> {
-    pairs.into_iter().map(|(key, value)| (to_key(key), to_value(value))).collect()
+pub fn to_values<'a>(
+    pairs: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
+) -> BTreeMap<testbed::Key, testbed::Value> {
+    pairs
+        .into_iter()
+        .map(|(key, value)| (to_key(key), to_value(value)))
+        .collect()
 }
 
 pub(super) fn to_request_id(request_id: Option<RequestId>) -> testbed::RequestId {

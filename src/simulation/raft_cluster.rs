@@ -289,7 +289,11 @@ fn log_position(log_id: LogId) -> LogPosition {
 fn describe_snapshot(host: &Host, data: &[u8]) -> u64 {
     describe_state(host, data, |data| {
         let state: AppliedState = decode(data)?;
-        Some(applied_state_fields(&state.store, &state.membership, state.applied.map(log_position)))
+        Some(applied_state_fields(
+            &state.store,
+            &state.membership,
+            state.applied.map(log_position),
+        ))
     })
 }
 

@@ -76,7 +76,10 @@ impl SimHost {
         initial: impl FnOnce() -> S,
     ) -> Result<Storage<SimHost, S>, OpenError> {
         let storage = Storage::open(self.clone(), SimDisk(self.host.disk()), slack_bytes, initial)?;
-        let is_first = self.probe.set(DurabilityProbe::new(&self.host, storage.state())).is_ok();
+        let is_first = self
+            .probe
+            .set(DurabilityProbe::new(&self.host, storage.state()))
+            .is_ok();
         assert!(is_first, "a process should open one storage");
         Ok(storage)
     }
@@ -169,7 +172,11 @@ impl host::Host for SimHost {
                 key: protocol::to_key(key),
                 term,
             },
-            Event::RoleChanged { shard, term, is_primary } => EventKind::Role {
+            Event::RoleChanged {
+                shard,
+                term,
+                is_primary,
+            } => EventKind::Role {
                 role: if is_primary { Role::Leader } else { Role::Follower },
                 scope: KeyScope::Shard(shard),
                 term,

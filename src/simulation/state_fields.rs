@@ -25,10 +25,15 @@ pub fn applied_state_fields(store: &KvStore, membership: &impl Debug, applied: O
     for (id, session) in store.sessions() {
         let response = match &session.response {
             Response::Written => "written".to_owned(),
-            Response::Value(Some(value)) | Response::Mismatch { found: Some(value) } => format!("found {}", to_value(value)),
+            Response::Value(Some(value)) | Response::Mismatch { found: Some(value) } => {
+                format!("found {}", to_value(value))
+            }
             Response::Value(None) | Response::Mismatch { found: None } => "found absent".to_owned(),
         };
-        fields.insert(format!("session {id}"), format!("at command {} ({response})", session.sequence));
+        fields.insert(
+            format!("session {id}"),
+            format!("at command {} ({response})", session.sequence),
+        );
     }
 
     fields.insert("the membership".into(), format!("{membership:?}"));

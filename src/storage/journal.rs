@@ -158,7 +158,10 @@ impl Journal {
         let range = self.synced.start..self.synced.end;
         let is_truncated = !range.is_empty() && self.length < range.end;
         if is_truncated {
-            return Err(OpenError::corrupt(format!("the journal, which ends at byte {},", self.length)));
+            return Err(OpenError::corrupt(format!(
+                "the journal, which ends at byte {},",
+                self.length
+            )));
         }
 
         let mut bytes = read_range(&mut *self.disk, range.clone())?;
@@ -297,7 +300,9 @@ impl Journal {
 
     fn check_not_poisoned(&self) -> io::Result<()> {
         if self.is_poisoned {
-            return Err(io::Error::other("the disk failed during an earlier sync; open the journal again"));
+            return Err(io::Error::other(
+                "the disk failed during an earlier sync; open the journal again",
+            ));
         }
         Ok(())
     }

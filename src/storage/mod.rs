@@ -233,7 +233,9 @@ impl<H: Host, S: DurableState> Storage<H, S> {
         }
 
         let journal = self.journal.clone();
-        self.host.run_on_disk(CommitStep::Sync, move || journal.lock().sync()).await
+        self.host
+            .run_on_disk(CommitStep::Sync, move || journal.lock().sync())
+            .await
     }
 
     async fn write_changes(&self, changes: Vec<S::Change>) -> io::Result<()> {

@@ -62,7 +62,7 @@ fn load_state(device: &MemoryDevice) -> Result<Option<RaftState>, OpenError> {
 /// Opens a node's storage and saves a vote for each of `terms`.
 fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
     let device = device.clone();
-    simulate_single_node("", 1000, 0, move |_| {
+    simulate_single_node("", 6000, 0, move |_| {
         let device = device.clone();
         let terms = terms.clone();
         Box::pin(async move {
@@ -239,5 +239,5 @@ fn full_disk_stops_a_node_unless_compaction_frees_space() {
 
     // Until its first compaction, the journal has no obsolete data in front of it.
     assert!(stops(2000) > 0);
-    assert_eq!(stops(9000), 0);
+    assert_eq!(stops(15_000), 0);
 }

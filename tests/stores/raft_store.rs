@@ -3,8 +3,9 @@
 use crate::disk_storage::{open_storage, simulate_single_node};
 use crate::{run_expecting, scenario_with};
 use bytes::Bytes;
+use futures_util::stream;
 use openraft::entry::RaftEntry;
-use openraft::storage::RaftLogStorage;
+use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError, StorageHelper};
 use schism_checks::Verdict;
@@ -238,17 +239,20 @@ fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
         Box::pin(async move {
             // A node with a volatile state machine restarts with a vote and a snapshot, but has applied nothing.
             let term = 1;
-            let node = NodeId::founder(host.id());
-            let index = 5;
-            let earlier_state = RaftAppliedState {
-                applied: Some(openraft::testing::log_id::<TypeConfig>(term, node, index)),
-                ..RaftAppliedState::default()
-            };
-            let ((), mut log, machine) = EmptyStore.build().await.unwrap();
+            let node = NodeId::founder(host.id().into());
+            let storage = open_storage(MemoryDevice::default());
+            let new_machine =
+                || StateMachine::new(SimHost::new(host.clone()), storage.clone(), DEFAULT_MAX_SESSIONS).unwrap();
+            let machine = new_machine();
+            let mut log = LogStore::new(storage.clone());
             log.save_vote(&Vote::new(term, node)).await.unwrap();
-            machine.save_snapshot(earlier_state.snapshot().unwrap()).await.unwrap();
 
-            let observer = Observer::<TypeConfig>::new(host, |id: &NodeId| id.host);
+            let mut earlier_machine = new_machine();
+            let entry = Entry::new_blank(openraft::testing::log_id::<TypeConfig>(term, node, 5));
+            earlier_machine.apply(stream::iter([Ok((entry, None))])).await.unwrap();
+            earlier_machine.build_snapshot().await.unwrap();
+
+            let observer = Observer::<TypeConfig>::new(host, |id: &NodeId| id.number.into());
             let mut machine = observer.wrap_state_machine(machine);
             StorageHelper::new(&mut log, &mut machine)
                 .get_initial_state()

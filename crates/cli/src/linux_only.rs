@@ -1,18 +1,13 @@
 //! Errors for the subcommands that exist only on Linux.
 
-use clap::{Args, Subcommand};
+use crate::AnyArgs;
+use clap::Subcommand;
 use schism_commands::CliError;
 
 #[derive(Subcommand)]
 pub(crate) enum LinuxCommand {
     /// Run a scenario against real processes, such as third-party stores, in real time.
     Real(AnyArgs),
-}
-
-#[derive(Args)]
-pub(crate) struct AnyArgs {
-    #[arg(hide = true, allow_hyphen_values = true, trailing_var_arg = true)]
-    _arguments: Vec<String>,
 }
 
 impl LinuxCommand {

@@ -9,7 +9,8 @@ mod history_input;
 #[cfg(not(target_os = "linux"))]
 mod linux_only;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use schism_commands::hand_over::{Executable, hand_over};
 use schism_commands::help::example;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 use std::process::ExitCode;
@@ -35,6 +36,19 @@ enum Command {
     #[cfg(not(target_os = "linux"))]
     #[command(flatten)]
     LinuxOnly(linux_only::LinuxCommand),
+    /// Run a real cluster of a store on this machine, or one node of a cluster on several.
+    #[command(disable_help_flag = true, after_help = example("serve --nodes 3 --dir cluster"))]
+    Serve(AnyArgs),
+    /// Read or write a key of a real cluster, and retry so that a write is applied once.
+    #[command(disable_help_flag = true, after_help = example("kv put seat-14c Ana --if-absent"))]
+    Kv(AnyArgs),
+}
+
+/// The arguments of a subcommand that this executable does not implement.
+#[derive(Args)]
+struct AnyArgs {
+    #[arg(hide = true, allow_hyphen_values = true, trailing_var_arg = true)]
+    _arguments: Vec<String>,
 }
 
 impl CliExtension for Command {
@@ -49,6 +63,7 @@ impl CliExtension for Command {
             Command::Real(command) => command.run(terminal),
             #[cfg(not(target_os = "linux"))]
             Command::LinuxOnly(command) => Err(command.error()),
+            Command::Serve(_) | Command::Kv(_) => hand_over(Executable::Server),
         }
     }
 }

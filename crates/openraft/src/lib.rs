@@ -74,8 +74,8 @@ pub use disk::Disk;
 pub use schism_disk::crash_model::CrashModel;
 pub use schism_faults::kinds::FaultKindId;
 pub use schism_macros::openraft_test as test;
-pub use schism_raft_network::SupportedTypeConfig;
 pub use schism_openraft_node::observer::{ObservedLog, ObservedStateMachine, Observer};
+pub use schism_raft_network::SupportedTypeConfig;
 
 /// The items to which the test attribute expands.
 #[doc(hidden)]

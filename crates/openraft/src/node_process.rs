@@ -14,12 +14,12 @@ use openraft::rt::WatchReceiver;
 use openraft::vote::RaftTerm;
 use schism_faults::effect::ElectionFault;
 use schism_openraft_node::administration::{decode_change, encode_result};
+use schism_openraft_node::observer::Observer;
 use schism_raft_network::founding;
 use schism_raft_network::leadership::{responsive_leader, transfer_leadership};
 use schism_raft_network::membership::change_members;
 use schism_raft_network::network::Network;
 use schism_raft_network::transport::{Request, Rpc, Transport};
-use schism_openraft_node::observer::Observer;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::rpc_transport::RpcRequest;
@@ -106,7 +106,8 @@ impl<A: Application> NodeProcess<A> {
 
         let network = Network::new(messages.transport(host.clone()));
         let transport = network.transport().clone();
-        let observer = Observer::new(host.clone(), move |id| transport.address(id)).with_storage_delay(run.storage_delay);
+        let observer =
+            Observer::new(host.clone(), move |id| transport.address(id)).with_storage_delay(run.storage_delay);
         let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.handle());
         let mut log = observer.wrap_log(log);
         if disk.has_files() {
@@ -140,7 +141,9 @@ impl<A: Application> NodeProcess<A> {
                 // Without a pre-vote, openraft would ignore the leader's lease, on which the application's reads may
                 // rely. This fails only if openraft has stopped.
                 ElectionFault::Timeout => drop(raft.trigger().elect(true).await),
-                ElectionFault::Transfer(successor) => transfer_leadership(self.network.transport(), raft, successor).await,
+                ElectionFault::Transfer(successor) => {
+                    transfer_leadership(self.network.transport(), raft, successor).await
+                }
             }
         }
     }
@@ -190,7 +193,12 @@ impl<A: Application> NodeProcess<A> {
 
         // Only the first copy of a request gets the snapshot, so the later ones share its response.
         let share = || respond.boxed_local().shared();
-        let installation = self.installations.borrow_mut().entry(number).or_insert_with(share).clone();
+        let installation = self
+            .installations
+            .borrow_mut()
+            .entry(number)
+            .or_insert_with(share)
+            .clone();
         installation.await
     }
 

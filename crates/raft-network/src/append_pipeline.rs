@@ -26,7 +26,11 @@ pub(crate) type AppendResults<'a, C> = BoxStream<'a, RpcResult<C, AppendResult<C
 
 /// Implements `RaftNetworkV2::stream_append` with `send`, which performs one RPC. openraft drops the stream of results
 /// after an error or a rejection.
-pub(crate) fn pipeline<'a, C: SupportedTypeConfig, F: Future<Output = RpcResult<C, AppendResult<C>>> + OptionalSend + 'a>(
+pub(crate) fn pipeline<
+    'a,
+    C: SupportedTypeConfig,
+    F: Future<Output = RpcResult<C, AppendResult<C>>> + OptionalSend + 'a,
+>(
     requests: impl Stream<Item = AppendEntriesRequest<C>> + Unpin + OptionalSend + 'a,
     send: impl Fn(AppendEntriesRequest<C>) -> F + OptionalSend + 'a,
 ) -> BoxFuture<'a, RpcResult<C, AppendResults<'a, C>>> {
@@ -108,10 +112,10 @@ fn take_newest_result<F: Future>(calls: &mut Vec<Pin<Box<F>>>, context: &mut Con
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lock;
     use futures_util::FutureExt;
     use openraft::Vote;
     use openraft::type_config::alias::{EntryOf, LogIdOf};
-    use crate::lock;
     use std::collections::BTreeMap;
     use std::ops::Range;
     use std::sync::Mutex;

@@ -83,12 +83,15 @@ pub async fn change_members<T: Transport>(
         timeout: Duration::from_millis(raft.config().election_timeout_max),
     };
 
-    attempt.run().await.unwrap_or_else(|error| match error.forward_to_leader() {
-        Some(forward) => MembershipResult::Refused {
-            leader: forward.leader_id.as_ref().map(|leader| attempt.address(leader)),
-        },
-        None => MembershipResult::Unknown,
-    })
+    attempt
+        .run()
+        .await
+        .unwrap_or_else(|error| match error.forward_to_leader() {
+            Some(forward) => MembershipResult::Refused {
+                leader: forward.leader_id.as_ref().map(|leader| attempt.address(leader)),
+            },
+            None => MembershipResult::Unknown,
+        })
 }
 
 struct Attempt<'a, T: Transport, M: RaftStateMachine<T::Config>> {
@@ -226,7 +229,8 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>, M: RaftStateMachine<C>> A
 
         let silence = |id| Some(metrics.heartbeat.as_ref()?.get(id)?.as_ref()?.elapsed());
         let is_responsive = |id| id == self.raft.node_id() || silence(id).is_some_and(|time| time < self.timeout);
-        self.network.addresses(nodes.iter().filter(|id| is_responsive(id)).cloned())
+        self.network
+            .addresses(nodes.iter().filter(|id| is_responsive(id)).cloned())
     }
 
     /// Commits `change` if `expected` is still the latest configuration, and returns the new one. The condition keeps an

@@ -105,7 +105,12 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>> Network<T> {
     }
 
     /// Sends a `request` to which a node responds with its ID. Returns `None` if it refuses or does not respond.
-    pub(crate) async fn request_id(&self, to: T::Address, request: RequestOf<T>, timeout: Duration) -> Option<C::NodeId> {
+    pub(crate) async fn request_id(
+        &self,
+        to: T::Address,
+        request: RequestOf<T>,
+        timeout: Duration,
+    ) -> Option<C::NodeId> {
         match self.transport.call(to, request, timeout).await {
             Ok(Response::Id(id)) => Some(id),
             _ => None,
@@ -223,7 +228,10 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>> PeerClient<T> {
         // openraft backs off before it retries an unreachable peer. A lost message should be retried immediately, so it is
         // another kind of error.
         let recipient = self.target.clone();
-        match transport.call(self.address, Request::Raft { recipient, rpc }, timeout).await {
+        match transport
+            .call(self.address, Request::Raft { recipient, rpc }, timeout)
+            .await
+        {
             Ok(Response::Refused) => Err(Unreachable::from_string("the peer has refused the request").into()),
             Ok(response) => Ok(response),
             Err(error @ CallError::NotSent) => Err(Unreachable::new(&error).into()),

@@ -15,10 +15,10 @@ use crate::{SupportedTypeConfig, lock};
 use futures_util::future::join_all;
 use openraft::rt::{Instant, WatchReceiver};
 use openraft::storage::RaftStateMachine;
+use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{InstantOf, VoteOf};
 use openraft::vote::{RaftLeaderId, RaftVote};
 use openraft::{Raft, RaftTypeConfig};
-use openraft::type_config::TypeConfigExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -219,7 +219,10 @@ impl Machine {
             Err(OpenError::Disk(_)) => return false,
             Err(error) => panic!("an undamaged journal should open: {error}"),
         };
-        assert!(self.allowed.contains(&database.rows), "the journal should have its synced rows");
+        assert!(
+            self.allowed.contains(&database.rows),
+            "the journal should have its synced rows"
+        );
         self.allowed = vec![database.rows.clone()];
 
         let mut has_succeeded = true;

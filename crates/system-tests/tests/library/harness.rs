@@ -11,9 +11,9 @@ mod second_leaders;
 mod third_party_services;
 mod unsupported_code;
 
+use crate::session_store::{ApplyResult, KvStore};
 use schism::host::Host;
 use schism::net::Stream;
-use crate::session_store::{ApplyResult, KvStore};
 use schism_models::models::KeyValue;
 use schism_run::systems::SystemUnderTest;
 use schism_run::{CompletedRun, RunOptions, execute_target};

@@ -2,8 +2,8 @@
 //! cluster, repeated runs must differ. Without one, they must be identical.
 
 use crate::harness::spawn_drop_recorders;
-use schism::host::Host;
 use crate::session_store::{ApplyResult, KvStore};
+use schism::host::Host;
 use schism_run::RunPlan;
 use schism_run::clients::ClusterSimulation;
 use schism_run::systems::client_protocol::{ClientReply, ClientRequest};

@@ -1,10 +1,10 @@
 //! Processes that end because of a power loss, a disk error or a failed start, and the verdicts on them.
 
 use crate::harness::run_service;
+use crate::session_store::{ApplyResult, KvStore};
 use schism::host::BlockDevice;
 use schism::prelude::*;
 use schism_checks::CheckName;
-use crate::session_store::{ApplyResult, KvStore};
 use schism_run::CompletedRun;
 use schism_scenario::Scenario;
 use schism_trace::EventKind;

@@ -44,7 +44,8 @@ impl KvStore {
             Some(None) => self.values.remove(&op.key()),
             None => None,
         };
-        self.sessions.insert(request_id.session, (request_id.sequence, response));
+        self.sessions
+            .insert(request_id.session, (request_id.sequence, response));
         ApplyResult::Fresh(response)
     }
 }

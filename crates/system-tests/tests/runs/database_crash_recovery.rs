@@ -1,17 +1,17 @@
 //! Crash consistency of the journal. Synced data must survive a power loss at any point of a write or compaction. Any
 //! unsynced data that survives must be a prefix of the later writes.
 
-use schism_run::RunPlan;
 use schism_kv::simulation::JOURNAL_SLACK_BYTES;
 use schism_kv::simulation::sim_host::{SimDisk, SimHost};
 use schism_kv::storage::journal::OpenError;
 use schism_kv::storage::{DurableState, Storage};
-use serde::{Deserialize, Serialize};
+use schism_run::RunPlan;
 use schism_scenario::Scenario;
 use schism_sim::disk::block_device::BlockDevice;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::Host;
 use schism_sim::sim::simulate;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};

@@ -1,9 +1,9 @@
 //! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
 //! memory. It can be inspected from outside the node at any time.
 
-use schism_kv::simulation::node_supervisor::{SupervisedNode, supervise};
 use crate::rows::{EncodedValue, RowStorage, Rows};
 use schism_kv::simulation::JOURNAL_SLACK_BYTES;
+use schism_kv::simulation::node_supervisor::{SupervisedNode, supervise};
 use schism_kv::simulation::sim_host::{SimDisk, SimHost};
 use schism_kv::storage::journal::OpenError;
 use schism_sim::executor::host_task::ProcessFuture;

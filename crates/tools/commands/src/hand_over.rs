@@ -18,7 +18,7 @@ use std::process::{self, ExitCode};
 use std::sync::OnceLock;
 
 /// The name and description of each subcommand that the complete executable adds.
-const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
+const OTHER_SUBCOMMANDS: [(&str, &str); 9] = [
     (
         "check",
         "Check histories from any system for linearizability, and explain violations",
@@ -37,6 +37,14 @@ const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
     (
         "real",
         "Run a scenario against real processes, such as third-party stores, in real time",
+    ),
+    (
+        "serve",
+        "Run a real cluster of a store on this machine, or one node of a cluster on several",
+    ),
+    (
+        "kv",
+        "Read or write a key of a real cluster, and retry so that a write is applied once",
     ),
 ];
 
@@ -81,6 +89,7 @@ pub fn main(other_systems: OtherSystems) -> ExitCode {
     let subcommand = words.find(|word| word != "help" && !is_global_option(word));
     match subcommand.as_deref() {
         Some("playground") => hand_over(Executable::Playground),
+        Some("serve" | "kv") => hand_over(Executable::Server),
         Some(name) if OTHER_SUBCOMMANDS.iter().any(|(other, _)| *other == name) => hand_over(Executable::Complete),
         _ => {}
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 const EXAMPLE_HEADING: &str = "Example:\n  ";
 
 /// The subcommands in the order of the help, with the common ones first.
-const COMMAND_ORDER: [&str; 16] = [
+const COMMAND_ORDER: [&str; 18] = [
     "run",
     "compare",
     "sweep",
@@ -22,6 +22,8 @@ const COMMAND_ORDER: [&str; 16] = [
     "lesson",
     "course",
     "partitions",
+    "serve",
+    "kv",
     "real",
     "export",
     "doctor",

@@ -3,11 +3,11 @@
 use super::expected_log::EntryId;
 use super::expected_state::MembershipId;
 use super::expected_votes::ObservedVote;
-use schism_raft_network::SupportedTypeConfig;
 use crate::debug_hash::debug_hash;
 use openraft::entry::RaftEntry;
 use openraft::type_config::alias::{CommittedLeaderIdOf, LogIdOf, StoredMembershipOf};
 use openraft::vote::{RaftLeaderId, RaftTerm, RaftVote};
+use schism_raft_network::SupportedTypeConfig;
 use schism_sim::host::{Host, lock};
 use schism_trace::kv::RequestId;
 use schism_trace::{HostId, HostSet, LogPosition};

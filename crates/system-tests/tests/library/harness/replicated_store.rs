@@ -5,10 +5,10 @@
 //! majority has confirmed its leadership, or under a lease.
 
 use super::{failure_output, read_frame, run, run_service, serve, unwrapped, write_frame};
+use crate::session_store::{ApplyResult, KvStore};
 use schism::host::HostId;
 use schism::prelude::*;
 use schism_checks::Verdict;
-use crate::session_store::{ApplyResult, KvStore};
 use schism_trace::kv::Command;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! Tests that a service with two leaders never passes, whichever node its client uses.
 
 use super::{run_service, send_request, serve};
+use crate::session_store::{ApplyResult, KvStore};
 use schism::prelude::*;
 use schism_checks::{CheckName, Verdict};
-use crate::session_store::{ApplyResult, KvStore};
 use schism_run::{CompletedRun, UnmetRequirement};
 use schism_scenario::Scenario;
 use schism_trace::kv::Command;

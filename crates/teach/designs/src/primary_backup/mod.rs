@@ -53,7 +53,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-
 /// The acknowledgement and failover policy of a primary-backup cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicationPolicy {
@@ -136,10 +135,9 @@ impl Cluster for PrimaryBackupCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states
-            .process(host, move |host, storage, replica| {
-                PrimaryBackupNode::new(host, config.clone(), storage, replica)
-            })
+        self.states.process(host, move |host, storage, replica| {
+            PrimaryBackupNode::new(host, config.clone(), storage, replica)
+        })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

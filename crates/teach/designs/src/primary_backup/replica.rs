@@ -3,8 +3,8 @@
 //! The primary executes commands and replicates their effects.
 
 use crate::node_states::RowBackedState;
-use schism_kv::storage::journal::OpenError;
 use crate::rows::{EncodedValue, RowChange};
+use schism_kv::storage::journal::OpenError;
 use schism_trace::kv::{Command, Key, RequestId, Response, Value};
 use schism_trace::postcard_encoding::{decode, encode, hash};
 use schism_trace::time::WallTime;

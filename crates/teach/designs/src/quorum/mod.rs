@@ -39,7 +39,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-
 /// The safety-critical behaviour of a node. Tests change it to verify that the checks detect the bug.
 #[derive(Clone, Copy)]
 pub struct QuorumRules {
@@ -110,10 +109,9 @@ impl Cluster for QuorumCluster {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states
-            .process(host, move |host, storage, replica| {
-                QuorumNode::new(host, config.clone(), storage, replica)
-            })
+        self.states.process(host, move |host, storage, replica| {
+            QuorumNode::new(host, config.clone(), storage, replica)
+        })
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

@@ -3,9 +3,9 @@
 use super::QuorumConfig;
 use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::node_states::SharedNodeState;
-use schism_kv::simulation::node_supervisor;
-use crate::rows::RowStorage;
 use crate::rows::RowChange;
+use crate::rows::RowStorage;
+use schism_kv::simulation::node_supervisor;
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::kv::{Key, RequestId};

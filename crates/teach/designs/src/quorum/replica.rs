@@ -2,8 +2,8 @@
 //! right to execute each command.
 
 use crate::node_states::RowBackedState;
-use schism_kv::storage::journal::OpenError;
 use crate::rows::{EncodedValue, RowChange};
+use schism_kv::storage::journal::OpenError;
 use schism_trace::kv::{Key, RequestId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

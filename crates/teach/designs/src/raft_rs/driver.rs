@@ -1,11 +1,11 @@
 //! Starts raft-rs from the state on disk, passes it the inputs of the node's event loop, and tracks client requests.
 
 use super::datagram_link::DatagramLink;
+use super::durable_state::{Disk, Machine, NodeState};
 use super::membership_changes::MembershipChanges;
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
 use super::replica::{Completion, Replica};
-use super::durable_state::{Disk, Machine, NodeState};
 use super::storage::RaftRsStorage;
 use super::{RaftRsNodeConfig, RaftRsVariant, StateMachineSlot, commit_by_counting};
 use schism_faults::effect::ElectionFault;

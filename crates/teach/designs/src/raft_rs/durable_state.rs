@@ -84,7 +84,11 @@ impl Machine {
 pub(crate) fn describe_machine(host: &Host, data: &[u8]) -> u64 {
     describe_state(host, data, |data| {
         let machine: Machine = decode(data)?;
-        Some(applied_state_fields(&machine.store, &machine.membership, machine.applied))
+        Some(applied_state_fields(
+            &machine.store,
+            &machine.membership,
+            machine.applied,
+        ))
     })
 }
 
@@ -117,7 +121,9 @@ impl DurableState for NodeState {
             Change::Joined => disk.is_joining = false,
             Change::Vote(vote) => disk.vote = Some(vote),
             Change::Committed(upto) => disk.committed = Some(upto),
-            Change::Append(entries) => disk.log.extend(entries.into_iter().map(|entry| (entry.at.index, entry))),
+            Change::Append(entries) => disk
+                .log
+                .extend(entries.into_iter().map(|entry| (entry.at.index, entry))),
             Change::Truncate(from) => drop(disk.log.split_off(&from)),
             Change::Purge(upto) => {
                 disk.log = disk.log.split_off(&(upto.index + 1));

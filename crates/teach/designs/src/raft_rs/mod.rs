@@ -38,6 +38,7 @@ mod trace_recorder;
 
 use datagram_link::DatagramLink;
 use driver::RaftRsDriver;
+use durable_state::Machine;
 use node_event_loop::RaftRsNode;
 use schism_faults::kinds::FaultKindId;
 use schism_kv::simulation::bootstrap::BootstrapFlag;
@@ -59,7 +60,6 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use durable_state::Machine;
 use storage::Members;
 
 /// The number of raft-rs ticks per heartbeat interval.

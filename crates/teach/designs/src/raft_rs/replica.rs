@@ -2,17 +2,15 @@
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
 use super::datagram_link::DatagramLink;
+use super::durable_state::{Change, Disk, Machine, NodeState, StoredSnapshot};
 use super::message_codec::{self, LeadersByTerm};
 use super::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
-use super::storage::{
-    EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, Vote,
-};
+use super::storage::{EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, Vote};
 use super::trace_recorder::{TraceRecorder, host_id};
 use super::{RaftRsNodeConfig, RaftRsVariant};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{INVALID_ID, RawNode, ReadState, Ready, SnapshotStatus, StateRole};
-use super::durable_state::{Change, Disk, Machine, NodeState, StoredSnapshot};
 use schism_kv::kv::ApplyResult;
 use schism_kv::simulation::protocol;
 use schism_kv::simulation::sim_host::SimHost;
@@ -564,7 +562,8 @@ impl Replica {
             },
             data: snapshot.data.to_vec(),
         };
-        let machine: Machine = decode(&stored.data).ok_or_else(|| io::Error::other("the snapshot cannot be decoded"))?;
+        let machine: Machine =
+            decode(&stored.data).ok_or_else(|| io::Error::other("the snapshot cannot be decoded"))?;
 
         // Replace the state in memory. The whole log is dropped, including any entries after the snapshot.
         let has_later_entries = {
@@ -634,7 +633,11 @@ impl Replica {
     /// Returns the value of `command`'s key in the local state machine.
     pub(crate) fn read_value(&self, command: &Command) -> Option<Value> {
         let key = protocol::from_key(command.op.key());
-        lock(&self.state.machine).store.values().get(&key).map(protocol::to_value)
+        lock(&self.state.machine)
+            .store
+            .values()
+            .get(&key)
+            .map(protocol::to_value)
     }
 
     /// Proposes `command`.

@@ -4,9 +4,9 @@ use super::durable_state::{Disk, Machine, StoredSnapshot};
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use schism_sim::host::lock;
+use schism_trace::LogPosition;
 use schism_trace::kv::Command;
 use schism_trace::postcard_encoding::decode;
-use schism_trace::LogPosition;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 

@@ -1,9 +1,9 @@
 //! Records the decisions of raft-rs as trace events for the Raft invariant checkers.
 
+use super::durable_state::describe_machine;
 use super::storage::{Members, RaftRs, RaftRsStorage, StoredEntry};
 use raft::{Raft, StateRole};
 use schism_kv::kv::ApplyResult;
-use super::durable_state::describe_machine;
 use schism_sim::host::Host;
 use schism_trace::postcard_encoding::hash;
 use schism_trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role, rng};

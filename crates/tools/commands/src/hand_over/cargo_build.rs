@@ -2,6 +2,7 @@
 
 use crate::exit_status::CliError;
 use crate::warn::warn;
+use std::env::consts::EXE_SUFFIX;
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -17,20 +18,35 @@ pub enum Executable {
     Playground,
     /// `schism`, with all subcommands and systems.
     Complete,
+    /// `serve` and `kv`, which run the stores on real machines.
+    Server,
 }
 
 impl Executable {
     /// Builds the executable, with the profile and in the target directory of the running one, and returns its path.
-    /// Prints nothing if the executable is up to date, and otherwise shows cargo's progress on stderr.
+    /// Prints nothing if the executable is up to date, and otherwise shows cargo's progress on stderr. If the running one is
+    /// installed, this instead looks next to it.
     ///
     /// # Errors
     /// Returns an error if the running executable is not in a target directory, or if the build fails.
     pub fn build(self) -> Result<PathBuf, CliError> {
-        let package = match self {
-            Executable::Playground => "schism-playground",
-            Executable::Complete => "schism-cli",
+        let (package, install_dir) = match self {
+            Executable::Playground => ("schism-playground", "crates/cli"),
+            Executable::Complete => ("schism-cli", "crates/cli"),
+            Executable::Server => ("schism-server", "crates/server"),
         };
-        cargo_command(package)
+
+        // `cargo install` puts all executables into one directory.
+        if let Ok(running) = std::env::current_exe()
+            && profile_dir(&running).is_none()
+        {
+            let installed = running.with_file_name(format!("{package}{EXE_SUFFIX}"));
+            if installed.exists() {
+                return Ok(installed);
+            }
+        }
+
+        cargo_command(package, install_dir)
             .and_then(run_cargo)
             .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
     }
@@ -45,15 +61,21 @@ fn add_target_options(cargo: &mut Command, dir: &Path) {
     };
 }
 
-/// Returns the command that builds `package` with the profile, target and directory of the running executable.
-fn cargo_command(package: &str) -> io::Result<Command> {
+/// Returns the directory of the profile with which cargo has built `executable`, or `None` if it is somewhere else.
+fn profile_dir(executable: &Path) -> Option<&Path> {
+    executable.ancestors().find(|dir| dir.join(".cargo-lock").exists())
+}
+
+/// Returns the command that builds `package` with the profile, target and directory of the running executable. If there are
+/// none, the error says to install `install_dir`.
+fn cargo_command(package: &str, install_dir: &str) -> io::Result<Command> {
     // The directory of a profile is TARGET_DIR/PROFILE, or TARGET_DIR/TRIPLE/PROFILE after `--target`.
     let running = std::env::current_exe()?;
-    let profile_dir = running.ancestors().find(|dir| dir.join(".cargo-lock").exists());
+    let profile_dir = profile_dir(&running);
     let parent_dir = profile_dir.and_then(Path::parent);
     let dir_name = profile_dir.and_then(Path::file_name);
     let (Some(parent_dir), Some(dir_name)) = (parent_dir, dir_name) else {
-        let remedy = "install schism with `cargo install --locked --path crates/cli`";
+        let remedy = format!("install schism with `cargo install --locked --path {install_dir}`");
         return Err(io::Error::other(format!(
             "{} is not in cargo's target directory; {remedy}",
             running.display()

@@ -1,0 +1,58 @@
+//! Serves the connections from other nodes.
+
+use super::frame::{Frame, invalid_data};
+use super::shake_hands;
+use crate::store::Store;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+
+/// The number of connections from peers that may be open.
+pub(crate) const MAX_CONNECTIONS: u32 = 64;
+/// The number of requests of one connection that are handled at a time. Further ones are not read.
+const MAX_CONCURRENT_REQUESTS: usize = 256;
+/// The silence after which a connection is closed. A peer behind a broken link cannot close it.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Passes the requests of one connection to `store`. Any error closes this connection, and no other.
+pub(crate) async fn serve(stream: TcpStream, store: Rc<Store>) {
+    let Ok(remote) = stream.peer_addr() else { return };
+    let node = store.identity().node;
+
+    match respond(stream, &store).await {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            tracing::warn!("{node} has refused a connection from {}: {error}", remote.ip());
+        }
+        Err(error) => tracing::debug!("a connection from {remote} to {node} has ended: {error}"),
+        Ok(()) => {}
+    }
+}
+
+async fn respond(stream: TcpStream, store: &Store) -> io::Result<()> {
+    let (connection, peer) = shake_hands(stream, store.identity()).await?;
+    let (responses, requests) = connection.split();
+
+    let requests = stream::try_unfold(requests, async |mut requests| {
+        let request = tokio::time::timeout(IDLE_TIMEOUT, requests.try_next()).await??;
+        Ok(request.map(|request| (request, requests)))
+    });
+
+    let handle = async |request| {
+        let Frame::Message { call, payload } = request else {
+            return Err(invalid_data("it has said twice who it is"));
+        };
+        let response = store.handle(peer.node, &payload).await;
+        let payload = response
+            .ok_or_else(|| invalid_data("a request could not be handled"))?
+            .into();
+        Ok(Frame::Message { call, payload })
+    };
+
+    requests
+        .map_ok(|request| handle(request))
+        .try_buffer_unordered(MAX_CONCURRENT_REQUESTS)
+        .forward(responses)
+        .await
+}
