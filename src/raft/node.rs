@@ -124,7 +124,7 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
 
     /// Appends `command` to the log, and waits until it is committed and applied.
     async fn write(&self, command: Command) -> Reply {
-        let written = match self.raft.client_write(command).await {
+        let written = match self.raft.client_write(Arc::new(command)).await {
             Ok(written) => written,
             // Only this error means that the command was not appended. `RaftError::forward_to_leader` also matches an
             // entry that was discarded here, which another node may still hold and a later leader may commit.
@@ -170,7 +170,7 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
             key: Bytes::new(),
             op: Op::Get,
         };
-        let written = self.raft.client_write(without_effect).await.ok()?;
+        let written = self.raft.client_write(Arc::new(without_effect)).await.ok()?;
         Some(written.log_id.index)
     }
 

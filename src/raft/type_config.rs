@@ -10,6 +10,7 @@ use openraft::{OptionalSend, RaftTypeConfig};
 use std::cmp::Ordering;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 /// A leader or a candidate, and its term.
 pub type LeaderId = leader_id_adv::LeaderId<u64, NodeId>;
@@ -21,7 +22,7 @@ pub type Vote = impls::Vote<LeaderId>;
 /// The voters and the learners, each with its network address.
 pub type Membership = impls::Membership<NodeId, BasicNode>;
 /// A client's command, new members, or nothing.
-pub type Payload = impls::EntryPayload<Command, Membership>;
+pub type Payload = impls::EntryPayload<Arc<Command>, Membership>;
 /// A log entry.
 pub type Entry = impls::Entry<CommittedLeaderId, Payload>;
 /// A membership and the ID of its entry.
@@ -35,7 +36,8 @@ pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, B
 pub struct TypeConfig<H>(PhantomData<H>);
 
 impl<H: Host> RaftTypeConfig for TypeConfig<H> {
-    type D = Command;
+    /// openraft moves and clones each entry many times, which a pointer makes cheap.
+    type D = Arc<Command>;
     /// `None` for an entry that holds no command.
     type R = Option<ApplyResult>;
     type NodeId = NodeId;

@@ -24,7 +24,7 @@ use schism_sim::host::current_host;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageKind, Role};
 use std::io;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 type TypeConfig = type_config::TypeConfig<SimHost>;
@@ -54,10 +54,12 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, StateMachine> for EmptyStore 
         let only_voter: u64 = 1;
         let [put_session, cas_session] = [1, 2];
         let log_id = |index| openraft::testing::log_id::<TypeConfig>(term, only_voter.into(), index);
-        let command = |session, op| Command {
-            request_id: Some(RequestId { session, sequence: 1 }),
-            key: KEY,
-            op,
+        let command = |session, op| {
+            Arc::new(Command {
+                request_id: Some(RequestId { session, sequence: 1 }),
+                key: KEY,
+                op,
+            })
         };
         let put = command(put_session, kv::Op::Put("free".into(), Condition::Always));
         let cas = kv::Op::Put("Ana".into(), Condition::Matches("free".into()));

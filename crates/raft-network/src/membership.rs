@@ -24,6 +24,9 @@ use std::time::Duration;
 
 type ChangeError<C> = RaftError<C, ClientWriteError<C>>;
 
+/// A function that returns what the configuration stores about a member, such as its address.
+pub type NodeLookup<'a, C> = dyn Fn(&NodeIdOf<C>) -> NodeOf<C> + 'a;
+
 /// An administrator's request for new members, which it names by their addresses. All other nodes are removed.
 #[derive(Debug, Clone)]
 pub struct MembershipChange<Address> {
@@ -67,13 +70,12 @@ pub enum MembershipResult<Address> {
     Unknown,
 }
 
-/// Makes one attempt at `change`. The administrator repeats its request until an attempt is done. `node_of` returns what
-/// the configuration stores about a member.
+/// Makes one attempt at `change`. The administrator repeats its request until an attempt is done.
 pub async fn change_members<T: Transport>(
     network: &Network<T>,
     raft: &Raft<T::Config, impl RaftStateMachine<T::Config>>,
     change: MembershipChange<T::Address>,
-    node_of: &dyn Fn(&NodeIdOf<T::Config>) -> NodeOf<T::Config>,
+    node_of: &NodeLookup<'_, T::Config>,
 ) -> MembershipResult<T::Address> {
     let attempt = Attempt {
         network,
@@ -98,7 +100,7 @@ struct Attempt<'a, T: Transport, M: RaftStateMachine<T::Config>> {
     network: &'a Network<T>,
     raft: &'a Raft<T::Config, M>,
     change: MembershipChange<T::Address>,
-    node_of: &'a dyn Fn(&NodeIdOf<T::Config>) -> NodeOf<T::Config>,
+    node_of: &'a NodeLookup<'a, T::Config>,
     /// The time for which each step waits for a new node.
     timeout: Duration,
 }

@@ -3,13 +3,15 @@
 //! | file | content |
 //! |---|---|
 //! | `lock` | Nothing. The process that uses the directory holds a lock on it, which ends with the process. |
-//! | `identity.json` | The [`Identity`] of the node. |
+//! | `identity.json` | The [`Identity`] of the node. It is written once the journal has been created. |
 //! | `journal` | The state of the store. |
 
 use crate::error::Error;
+use crate::machine::Machine;
 use crate::store::System;
 use schism_kv::host::NodeNumber;
-use schism_kv::storage::Disk;
+use schism_kv::storage::journal::OpenError;
+use schism_kv::storage::{Disk, DurableState, Storage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -96,20 +98,46 @@ impl DataDir {
         write().map_err(|error| self.error(name, error))
     }
 
-    /// Opens the file of the journal, or creates an empty one.
-    pub(crate) fn open_journal(&self) -> Result<FileDisk, Error> {
-        let open = || -> io::Result<FileDisk> {
-            let file = open_or_create(&self.path(JOURNAL_FILE))?;
-            sync_directory(&self.path)?;
-            Ok(FileDisk(file))
-        };
-        open().map_err(|error| self.error(JOURNAL_FILE, error))
+    /// Opens the journal of the node `identity`. At the first start, creates it with the `initial` state.
+    pub(crate) fn open_storage<S: DurableState>(
+        &self,
+        machine: Machine,
+        identity: &Identity,
+        slack_bytes: u64,
+        initial: impl FnOnce() -> S,
+    ) -> Result<Storage<Machine, S>, Error> {
+        let is_first_start = !self.path(IDENTITY_FILE).exists();
+        let journal_error = |error: &dyn fmt::Display| self.error(JOURNAL_FILE, error);
+
+        // The store would take an empty file for a new disk.
+        if !is_first_start && !has_header(&self.path(JOURNAL_FILE)).map_err(|error| journal_error(&error))? {
+            return Err(journal_error(&OpenError::corrupt("the header of the journal")));
+        }
+
+        let file = open_or_create(&self.path(JOURNAL_FILE)).map_err(|error| journal_error(&error))?;
+        let storage =
+            Storage::open(machine, FileDisk(file), slack_bytes, initial).map_err(|error| journal_error(&error))?;
+
+        if is_first_start {
+            sync_directory(&self.path).map_err(|error| journal_error(&error))?;
+            self.write_json(IDENTITY_FILE, identity)?;
+        }
+        Ok(storage)
     }
 
     /// Returns the error for a `problem` with the file `name`.
     pub(crate) fn error(&self, name: &str, problem: impl fmt::Display) -> Error {
         Error::DataDir(format!("{}: {problem}", self.path(name).display()))
     }
+}
+
+/// Returns whether the file at `path` exists, and starts with anything but zeros.
+fn has_header(path: &Path) -> io::Result<bool> {
+    let mut start = Vec::new();
+    if path.exists() {
+        File::open(path)?.take(16).read_to_end(&mut start)?;
+    }
+    Ok(start.iter().any(|byte| *byte != 0))
 }
 
 fn open_or_create(path: &Path) -> io::Result<File> {
@@ -142,7 +170,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 }
 
 /// A file as the disk of a store.
-pub(crate) struct FileDisk(File);
+struct FileDisk(File);
 
 impl Disk for FileDisk {
     fn length(&mut self) -> io::Result<u64> {

@@ -1,7 +1,7 @@
 //! The subcommand `serve`: its options, and the start and the stop of one node.
 
 use crate::address::{Address, DEFAULT_PORT};
-use crate::data_dir::{DataDir, IDENTITY_FILE, Identity, JOURNAL_FILE};
+use crate::data_dir::{DataDir, IDENTITY_FILE, Identity};
 use crate::error::Error;
 use crate::listener::Listener;
 use crate::local_cluster::{self, CLUSTER_FILE};
@@ -157,7 +157,7 @@ impl ServeArgs {
         }
 
         let settings = Settings {
-            identity: self.claim_directory(&dir, node)?,
+            identity: self.identity(&dir, node)?,
             addresses,
             bootstrap: if self.new_cluster {
                 Bootstrap::NewCluster
@@ -168,13 +168,6 @@ impl ServeArgs {
         };
         let store = Store::start(settings, &dir).await?;
         tracing::info!("{} serves http://{address}", store.identity());
-        if store.status().members.is_empty() {
-            tracing::warn!(
-                "{node} is not a member yet; add it with `curl -L -X PUT -d {address} http://MEMBER/members/{}`, \
-                 or found a cluster with --new-cluster and an empty directory",
-                node.0
-            );
-        }
 
         let router = http::router(store.clone());
         let serve_clients = async {
@@ -207,11 +200,8 @@ impl ServeArgs {
     }
 
     /// Returns the identity that `dir` holds, after checking it against the options. A new directory gets that of the options.
-    fn claim_directory(&self, dir: &DataDir, node: NodeNumber) -> Result<Identity, Error> {
+    fn identity(&self, dir: &DataDir, node: NodeNumber) -> Result<Identity, Error> {
         let Some(stored) = dir.read_json::<Identity>(IDENTITY_FILE)? else {
-            if dir.path(JOURNAL_FILE).exists() {
-                return Err(dir.error(IDENTITY_FILE, "it is missing; restore it, or use an empty directory"));
-            }
             if dir.path(CLUSTER_FILE).exists() {
                 return Err(dir.error(
                     CLUSTER_FILE,
@@ -219,13 +209,11 @@ impl ServeArgs {
                 ));
             }
 
-            let identity = Identity {
+            return Ok(Identity {
                 system: self.system.unwrap_or(System::Raft),
                 cluster: self.cluster.clone().unwrap_or_else(|| self.default_cluster_name()),
                 node,
-            };
-            dir.write_json(IDENTITY_FILE, &identity)?;
-            return Ok(identity);
+            });
         };
 
         let requested = Identity {

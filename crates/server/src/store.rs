@@ -15,7 +15,7 @@ use schism_kv::raft::log_store::{LogStore, RaftState};
 use schism_kv::raft::node::{self as raft, Node as RaftNode};
 use schism_kv::raft::node_id::Bootstrap;
 use schism_kv::raft::state_machine::StateMachine;
-use schism_kv::storage::{DurableState, Storage};
+use schism_kv::storage::Storage;
 use schism_raft_network::membership::{MembershipChange, MembershipResult};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,16 +72,8 @@ impl Settings {
             .map_err(|error| Error::Usage(format!("--election-ms must be more than twice --heartbeat-ms: {error}")))
     }
 
-    /// Opens the journal in `dir`, and starts it with the `initial` state if it is new.
-    fn open_storage<S: DurableState>(
-        &self,
-        machine: &Machine,
-        dir: &DataDir,
-        initial: impl FnOnce() -> S,
-    ) -> Result<Storage<Machine, S>, Error> {
-        let slack_bytes = self.raft.max_in_snapshot_log_to_keep * JOURNAL_SLACK_BYTES_PER_ENTRY;
-        Storage::open(machine.clone(), dir.open_journal()?, slack_bytes, initial)
-            .map_err(|error| dir.error(JOURNAL_FILE, error))
+    fn journal_slack_bytes(&self) -> u64 {
+        self.raft.max_in_snapshot_log_to_keep * JOURNAL_SLACK_BYTES_PER_ENTRY
     }
 }
 
@@ -369,7 +361,12 @@ impl Store {
 
 async fn start_raft(machine: Machine, settings: &Settings, dir: &DataDir) -> Result<Node, Error> {
     let initial = || RaftState::new(settings.bootstrap.choose_id(&machine));
-    let storage = settings.open_storage(&machine, dir, initial)?;
+    let storage = dir.open_storage(
+        machine.clone(),
+        &settings.identity,
+        settings.journal_slack_bytes(),
+        initial,
+    )?;
 
     let id = storage.read().id;
     let log = LogStore::new(storage.clone());
@@ -390,6 +387,17 @@ async fn start_raft(machine: Machine, settings: &Settings, dir: &DataDir) -> Res
 
     let node = RaftNode::start(machine, &config, id, log, state_machine, state).await;
     let node = node.map_err(|error| dir.error(JOURNAL_FILE, error))?;
+
+    // By the time that openraft answers, it has also published its metrics, on which the status is based.
+    if node.raft().is_initialized().await == Ok(false) {
+        let address = &settings.addresses[&id.number];
+        tracing::warn!(
+            "{} is not a member yet; add it with `curl -L -X PUT -d {address} http://MEMBER/members/{}`, \
+             or found a cluster with --new-cluster and an empty directory",
+            id.number,
+            id.number.0
+        );
+    }
     Ok(Node::Raft(node, storage))
 }
 
@@ -405,7 +413,13 @@ fn start_dual_primary(machine: Machine, settings: &Settings, dir: &DataDir) -> R
         takeover_after: Duration::from_millis(settings.raft.election_timeout_max),
     });
 
-    let storage = settings.open_storage(&machine, dir, || PersistentState::new(&layout))?;
+    let initial = || PersistentState::new(&layout);
+    let storage = dir.open_storage(
+        machine.clone(),
+        &settings.identity,
+        settings.journal_slack_bytes(),
+        initial,
+    )?;
     let node = dual_primary::Node::start(machine, Arc::new(layout), storage.clone());
     Ok(Node::DualPrimary(node, storage))
 }

@@ -136,6 +136,13 @@ impl Disk {
         Some(MemoryDevice::new(state.content.durable_bytes()))
     }
 
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    pub(crate) fn operations_if_synced(&self) -> Option<u64> {
+        let state = lock(&self.state);
+        let is_durable = !state.is_off && !state.has_lost_sync && state.content.is_durable();
+        is_durable.then_some(state.counter.operation_count())
+    }
+
     pub(crate) fn has_unsynced_writes(&self) -> bool {
         !lock(&self.state).content.is_durable() || self.data_dir.is_dirty()
     }

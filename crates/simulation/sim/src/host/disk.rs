@@ -74,6 +74,14 @@ impl Host {
         self.inner.disk.durable_copy()
     }
 
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    ///
+    /// Returns `None` if a write is unsynced, a failed sync has left a page unwritten, or
+    /// [`Host::durable_disk_copy`] would return `None`.
+    pub fn disk_operations_if_synced(&self) -> Option<u64> {
+        self.inner.disk.operations_if_synced()
+    }
+
     /// Returns whether this host's disk has unsynced writes.
     pub(crate) fn has_unsynced_writes(&self) -> bool {
         self.inner.disk.has_unsynced_writes()

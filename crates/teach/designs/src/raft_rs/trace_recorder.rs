@@ -1,7 +1,7 @@
 //! Records the decisions of raft-rs as trace events for the Raft invariant checkers.
 
 use super::durable_state::describe_machine;
-use super::storage::{Members, RaftRs, RaftRsStorage, StoredEntry};
+use super::storage::{Members, RaftRsStorage, StoredEntry};
 use raft::{Raft, StateRole};
 use schism_kv::kv::ApplyResult;
 use schism_sim::host::Host;
