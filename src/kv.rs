@@ -22,6 +22,8 @@ use std::num::NonZeroUsize;
 
 /// The number of sessions that a store keeps by default.
 pub const DEFAULT_MAX_SESSIONS: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
+/// The length of the longest [`fingerprint`].
+pub const MAX_FINGERPRINT_BYTES: usize = 64;
 
 /// The ID of a command, which is the same in every retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,8 +112,7 @@ pub enum Reply {
 /// Returns a short string that identifies `value`: a value of less than 64 bytes itself, and otherwise the 64 hexadecimal
 /// digits of its SHA-256 hash. Conditions and sessions hold fingerprints, so that they stay small.
 pub fn fingerprint(value: &Bytes) -> Bytes {
-    const HASH_DIGITS: usize = 64;
-    if value.len() < HASH_DIGITS {
+    if value.len() < MAX_FINGERPRINT_BYTES {
         return value.clone();
     }
 

@@ -114,14 +114,14 @@ impl<H: Host> Node<H> {
         let mut memory = self.memory.borrow_mut();
         let peers = &memory.peer_table;
         let has_returned = |node: &NodeNumber| peers.is_responsive(*node, now) && peers.has_joined(*node);
-        let Some(successor) = self.predecessors(shard).find(has_returned) else {
+        let Some(preferred) = self.predecessors(shard).find(has_returned) else {
             return;
         };
 
         let is_new = memory.handing_back.insert(shard);
         if is_new {
             let claim = self.claim(shard);
-            self.host.spawn(self.clone().hand_back(shard, claim, successor));
+            self.host.spawn(self.clone().hand_back(shard, claim, preferred));
         }
     }
 
@@ -145,13 +145,13 @@ impl<H: Host> Node<H> {
         self.set_claim(shard, Claim { term, holder });
     }
 
-    /// Stops serving a shard, sends the full state to the successor, and then transfers the claim.
-    async fn hand_back(self: Rc<Self>, shard: u16, claim: Claim, successor: NodeNumber) {
+    /// Stops serving a shard, sends the full state to the `preferred` node, and then transfers the claim.
+    async fn hand_back(self: Rc<Self>, shard: u16, claim: Claim, preferred: NodeNumber) {
         // The shard is already in `handing_back`, so this reports that the node has stopped serving it.
         self.report_roles();
 
         // The replication task performs the exchange. Give up if it takes too long or the claim changes.
-        let exchange = self.memory.borrow_mut().peer_table.exchange_with(successor);
+        let exchange = self.memory.borrow_mut().peer_table.exchange_with(preferred);
         self.changed.notify_waiters();
 
         let deadline = self.host.monotonic_time() + self.layout.takeover_after;
@@ -161,9 +161,9 @@ impl<H: Host> Node<H> {
                 break;
             }
 
-            let has_full_state = self.memory.borrow().peer_table.has_exchanged(successor, exchange);
+            let has_full_state = self.memory.borrow().peer_table.has_exchanged(preferred, exchange);
             if has_full_state {
-                self.transfer_claim(shard, successor);
+                self.transfer_claim(shard, preferred);
                 break;
             }
             changed.await;

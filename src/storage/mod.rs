@@ -16,7 +16,7 @@ use std::io;
 use std::ops::Deref;
 use tokio::sync::{oneshot, watch};
 
-/// A file or a block device. Every method blocks, and returns an error if the disk fails or is full.
+/// A file that can grow. Every method blocks, and returns an error if the disk fails or is full.
 #[expect(clippy::missing_errors_doc, reason = "they are the same for all methods")]
 pub trait Disk: Send + 'static {
     /// Returns the length in bytes.

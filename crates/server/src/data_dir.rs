@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `lock` | Nothing. The process that uses the directory holds a lock on it, which ends with the process. |
-//! | `identity.json` | The [`Identity`] of the node. It is written once the journal has been created. |
+//! | `identity.json` | The [`Identity`] of the node. It is named `identity.pending` until the journal has been created. |
 //! | `journal` | The state of the store. |
 
 use crate::error::Error;
@@ -20,6 +20,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 pub(crate) const IDENTITY_FILE: &str = "identity.json";
+const PENDING_IDENTITY_FILE: &str = "identity.pending";
 pub(crate) const JOURNAL_FILE: &str = "journal";
 
 /// The node to which a directory belongs, and as which a process presents itself to its peers.
@@ -45,21 +46,21 @@ impl fmt::Display for Identity {
 /// A directory that no other process uses.
 pub(crate) struct DataDir {
     path: PathBuf,
-    _lock: File,
 }
 
 impl DataDir {
-    /// Creates the directory if necessary, and locks it.
+    /// Creates the directory if necessary, and locks it until the process ends.
     pub(crate) fn lock(path: &Path) -> Result<DataDir, Error> {
         let failed = |error| Error::DataDir(format!("cannot use the directory {}: {error}", path.display()));
         create_durably(path).map_err(failed)?;
         let lock = open_or_create(&path.join("lock")).map_err(failed)?;
 
         match lock.try_lock() {
-            Ok(()) => Ok(DataDir {
-                path: path.to_owned(),
-                _lock: lock,
-            }),
+            Ok(()) => {
+                // The thread for the disk may go on writing after everything else has been dropped.
+                std::mem::forget(lock);
+                Ok(DataDir { path: path.to_owned() })
+            }
             Err(TryLockError::WouldBlock) => Err(Error::DataDir(format!(
                 "another process is using {}; stop it, or choose another --dir",
                 path.display()
@@ -87,15 +88,18 @@ impl DataDir {
     /// Replaces the JSON file `name`. After a power loss, it has either its old or its new content.
     pub(crate) fn write_json(&self, name: &str, content: &impl Serialize) -> Result<(), Error> {
         let write = || {
-            let temporary = self.path(&format!("{name}.new"));
-            let mut file = File::create(&temporary)?;
+            let temporary = format!("{name}.new");
+            let mut file = File::create(self.path(&temporary))?;
             writeln!(file, "{}", serde_json::to_string_pretty(content)?)?;
             file.sync_all()?;
-
-            fs::rename(temporary, self.path(name))?;
-            sync_directory(&self.path)
+            self.rename(&temporary, name)
         };
         write().map_err(|error| self.error(name, error))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.path(from), self.path(to))?;
+        sync_directory(&self.path)
     }
 
     /// Opens the journal of the node `identity`. At the first start, creates it with the `initial` state.
@@ -114,13 +118,22 @@ impl DataDir {
             return Err(journal_error(&OpenError::corrupt("the header of the journal")));
         }
 
+        if is_first_start {
+            // A first start that was interrupted may be repeated, but a journal of unknown origin must not be adopted.
+            if self.path(JOURNAL_FILE).exists() && !self.path(PENDING_IDENTITY_FILE).exists() {
+                return Err(self.error(IDENTITY_FILE, "it is missing; restore it, or use an empty directory"));
+            }
+            self.write_json(PENDING_IDENTITY_FILE, identity)?;
+        }
+
         let file = open_or_create(&self.path(JOURNAL_FILE)).map_err(|error| journal_error(&error))?;
         let storage =
             Storage::open(machine, FileDisk(file), slack_bytes, initial).map_err(|error| journal_error(&error))?;
 
         if is_first_start {
             sync_directory(&self.path).map_err(|error| journal_error(&error))?;
-            self.write_json(IDENTITY_FILE, identity)?;
+            self.rename(PENDING_IDENTITY_FILE, IDENTITY_FILE)
+                .map_err(|error| self.error(IDENTITY_FILE, error))?;
         }
         Ok(storage)
     }

@@ -1,6 +1,7 @@
 //! The HTTP interface for clients and administrators. `docs/reference/server.md` lists its requests and statuses.
 
-use crate::store::{MemberChange, Store};
+use crate::listener::Stream;
+use crate::store::{MemberChange, Role, Status, Store};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
@@ -14,14 +15,13 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 use schism_kv::host::NodeNumber;
-use schism_kv::kv::{self, Command, Condition, Op, Reply, RequestId, fingerprint};
+use schism_kv::kv::{self, Command, Condition, MAX_FINGERPRINT_BYTES, Op, Reply, RequestId, fingerprint};
 use schism_raft_network::membership::MembershipResult;
 use send_wrapper::SendWrapper;
 use std::num::NonZeroU16;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -87,7 +87,7 @@ pub(crate) fn router(store: Rc<Store>) -> Router {
 }
 
 /// Serves one connection. Once `stop` is cancelled, it ends after the current request.
-pub(crate) async fn serve(stream: TcpStream, router: Router, stop: CancellationToken) {
+pub(crate) async fn serve(stream: Stream, router: Router, stop: CancellationToken) {
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(RECEIVE_TIMEOUT)
@@ -118,9 +118,14 @@ async fn access_key(store: Rc<Store>, request: Request) -> Result<Response, Prob
         _ => Op::Get,
     };
 
-    if matches!(op, Op::Put(..)) && store.is_full() {
+    if !store.has_room_for(&op) {
         let text = "refused: dual-primary sends all its data in one message, and has no room for more";
         return Err(Problem::new(StatusCode::INSUFFICIENT_STORAGE, text));
+    }
+
+    if request_id.is_some_and(|id| store.is_unopened(id.session)) {
+        let text = "refused: this node does not know the session; POST /sessions opens one";
+        return Err(Problem::new(StatusCode::CONFLICT, text));
     }
 
     // A read has no effect, so its outcome is never in doubt.
@@ -198,7 +203,7 @@ async fn status(State(store): State<SharedStore>) -> impl IntoResponse {
 async fn change_member(store: Rc<Store>, number: NonZeroU16, request: Request) -> Result<Response, Problem> {
     let node = NodeNumber(number.get());
     let (head, body) = request.into_parts();
-    let members = store.status().members;
+    let Status { members, role, .. } = store.status();
     let is_member = || store.status().members.iter().any(|member| member.node == node);
     let was_member = is_member();
 
@@ -220,6 +225,8 @@ async fn change_member(store: Rc<Store>, number: NonZeroU16, request: Request) -
     while let Ok(result) = timeout_at(deadline, store.change_member(change)).await {
         let result = result.ok_or_else(|| Problem::bad_request("the members of dual-primary are fixed"))?;
         match (result, change) {
+            // A leader that is deposed may have made a part of the change.
+            (MembershipResult::Refused { .. }, _) if role == Role::Leader => break,
             (MembershipResult::Refused { leader }, _) => return redirect(&store, leader, &head.uri),
             (MembershipResult::Done, MemberChange::Remove(_)) if !was_member => {
                 return Err(Problem::new(StatusCode::NOT_FOUND, format!("{node} is not a member")));
@@ -314,11 +321,16 @@ fn parse_condition(headers: &HeaderMap) -> Result<Condition, Problem> {
         ([], []) => Ok(Condition::Always),
         ([], [b"*"]) => Ok(Condition::Absent),
         ([b"*"], []) => Ok(Condition::Present),
-        ([[b'"', tag @ .., b'"']], []) if !tag.contains(&b'"') => Ok(Condition::Matches(decode(tag))),
+        ([[b'"', tag @ .., b'"']], []) if is_entity_tag(tag) => Ok(Condition::Matches(decode(tag))),
         _ => Err(Problem::bad_request(
             "a write takes one of `If-None-Match: *`, `If-Match: *` and `If-Match: \"ETAG\"`, with the quotes",
         )),
     }
+}
+
+/// Returns whether `tag` can be the text between the quotes of one ETag. A longer one would make a small write a large entry.
+fn is_entity_tag(tag: &[u8]) -> bool {
+    !tag.contains(&b'"') && decode(tag).len() <= MAX_FINGERPRINT_BYTES
 }
 
 /// Returns the ETag of `value`. That of a short word is the word in quotes.

@@ -175,6 +175,8 @@ impl Client {
                     match response.status() {
                         StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED => return Err(Error::Mismatch(text)),
                         StatusCode::GONE => return Err(Error::UnknownOutcome(text)),
+                        // A stale leader does not know the newest sessions.
+                        StatusCode::CONFLICT => {}
                         status if status.is_client_error() => return Err(Error::Usage(text)),
                         status => is_in_doubt |= status == StatusCode::GATEWAY_TIMEOUT,
                     }

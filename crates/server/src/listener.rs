@@ -1,13 +1,30 @@
 //! A TCP listener with a limit on its connections.
 
 use crate::error::Error;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio_io_timeout::TimeoutStream;
 
 /// The pause after an error, such as a lack of file descriptors, which would otherwise repeat at once.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The time after which a connection is closed if the other side accepts no data.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A connection whose writes time out.
+pub(crate) type Stream = Pin<Box<TimeoutStream<TcpStream>>>;
+
+/// Prepares a new connection.
+pub(crate) fn configure(stream: TcpStream) -> Stream {
+    // This fails only if the connection has ended, which its first read notices too.
+    let _ = stream.set_nodelay(true);
+    let mut stream = TimeoutStream::new(stream);
+    stream.set_write_timeout(Some(WRITE_TIMEOUT));
+    Box::pin(stream)
+}
 
 pub(crate) struct Listener {
     socket: TcpListener,
@@ -36,7 +53,7 @@ impl Listener {
     }
 
     /// Runs `serve` in a task for each connection. At the limit, further ones wait in the backlog of the operating system.
-    pub(crate) async fn accept<F: Future<Output = ()> + 'static>(&self, serve: impl Fn(TcpStream) -> F) {
+    pub(crate) async fn accept<F: Future<Output = ()> + 'static>(&self, serve: impl Fn(Stream) -> F) {
         while let Ok(slot) = self.slots.clone().acquire_owned().await {
             let stream = match self.socket.accept().await {
                 Ok((stream, _)) => stream,
@@ -47,9 +64,7 @@ impl Listener {
                 }
             };
 
-            // This fails only if the connection has ended, which its first read notices too.
-            let _ = stream.set_nodelay(true);
-            let connection = serve(stream);
+            let connection = serve(configure(stream));
             tokio::task::spawn_local(async move {
                 connection.await;
                 drop(slot);

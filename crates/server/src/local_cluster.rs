@@ -70,6 +70,10 @@ pub(crate) async fn run(args: &ServeArgs, nodes: u16, stop: CancellationToken) -
             );
         }
     }
+
+    if !stop.is_cancelled() {
+        return Err(Error::Failure("all nodes have ended".to_owned()));
+    }
     ready
 }
 

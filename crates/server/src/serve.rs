@@ -20,6 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The time that the requests of clients get to finish when the node stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Enough for the connections in both directions, and for the data directory.
+const MAX_OPEN_FILES: u64 = 1024;
 
 const EXAMPLES: &str = "Examples:
   schism serve --nodes 3 --dir cluster
@@ -144,6 +146,11 @@ impl ServeArgs {
                 node.0
             )));
         };
+
+        // The default of macOS is lower than the limits on connections. Clients could then use up what peers need.
+        if let Err(error) = rlimit::increase_nofile_limit(MAX_OPEN_FILES) {
+            tracing::warn!("cannot raise the limit on open files: {error}");
+        }
 
         // Nothing is stored before the ports are bound, so that a mistake in --peers does not become part of the cluster.
         let dir = DataDir::lock(&self.dir)?;

@@ -10,7 +10,7 @@ use openraft::rt::WatchReceiver;
 use openraft::{ServerState, SnapshotPolicy};
 use schism_kv::dual_primary::{self, PersistentState, ShardLayout, Site, SiteRole};
 use schism_kv::host::NodeNumber;
-use schism_kv::kv::{Command, DEFAULT_MAX_SESSIONS, Reply};
+use schism_kv::kv::{Command, DEFAULT_MAX_SESSIONS, Op, Reply};
 use schism_kv::raft::log_store::{LogStore, RaftState};
 use schism_kv::raft::node::{self as raft, Node as RaftNode};
 use schism_kv::raft::node_id::Bootstrap;
@@ -134,7 +134,8 @@ pub(crate) enum MemberChange {
 impl Store {
     /// Starts the node whose data is in `dir`.
     pub(crate) async fn start(settings: Settings, dir: &DataDir) -> Result<Rc<Store>, Error> {
-        let peers = Arc::new(Peers::new(settings.identity.clone()));
+        let stall_interval = Duration::from_millis(settings.raft.election_timeout_max);
+        let peers = Arc::new(Peers::new(settings.identity.clone(), stall_interval));
         for (node, address) in &settings.addresses {
             peers.set_address(*node, address.clone());
         }
@@ -196,12 +197,24 @@ impl Store {
         }
     }
 
-    /// Returns whether the store accepts no further value.
-    pub(crate) fn is_full(&self) -> bool {
-        match &self.node {
-            Node::Raft(..) => false,
-            Node::DualPrimary(_, storage) => storage.read().size() >= MAX_DUAL_PRIMARY_BYTES,
+    /// Returns whether the store has room for the effect of `op`.
+    pub(crate) fn has_room_for(&self, op: &Op) -> bool {
+        let Node::DualPrimary(_, storage) = &self.node else {
+            return true;
+        };
+        match op {
+            Op::Get => true,
+            Op::Put(..) => storage.read().size() < MAX_DUAL_PRIMARY_BYTES,
+            // A delete usually makes room, but it leaves a tombstone even if the key was absent.
+            Op::Delete(_) => storage.read().size() < 2 * MAX_DUAL_PRIMARY_BYTES,
         }
+    }
+
+    /// Returns whether this node leads, and knows that `session` has not been opened. Another client could be given that ID
+    /// later, and its writes would be taken for retries.
+    pub(crate) fn is_unopened(&self, session: u64) -> bool {
+        let Node::Raft(node, _) = &self.node else { return false };
+        node.serves_clients() && node.raft().metrics().borrow_watched().last_log_index < Some(session)
     }
 
     /// Returns the ID of a new session, or else the leader to ask, if that is known.

@@ -4,6 +4,7 @@ use super::frame::{Frame, invalid_data};
 use super::{Connection, HANDSHAKE_TIMEOUT, shake_hands};
 use crate::address::Address;
 use crate::data_dir::Identity;
+use crate::listener;
 use futures_util::{SinkExt, StreamExt, TryStreamExt};
 use schism_kv::host::{NodeNumber, RpcError};
 use std::cell::RefCell;
@@ -19,9 +20,6 @@ use tokio::time::{sleep, timeout};
 const MAX_QUEUED_CALLS: usize = 256;
 /// The pause after a failed attempt to connect.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
-/// The interval at which a connection is checked. If a request has waited for a whole one in which nothing has arrived, the
-/// connection is replaced. TCP would keep it, and retransmit so rarely that it stays silent long after a partition has healed.
-const STALL_INTERVAL: Duration = Duration::from_secs(1);
 
 type Responder = oneshot::Sender<Result<Vec<u8>, RpcError>>;
 
@@ -33,6 +31,7 @@ struct Call {
 /// The other nodes that this one knows.
 pub(crate) struct Peers {
     identity: Identity,
+    stall_interval: Duration,
     links: Mutex<BTreeMap<NodeNumber, LinkHandle>>,
 }
 
@@ -42,9 +41,14 @@ struct LinkHandle {
 }
 
 impl Peers {
-    pub(crate) fn new(identity: Identity) -> Peers {
+    /// Creates the peers of the node `identity`.
+    ///
+    /// A connection is replaced if a request has waited for a whole `stall_interval` in which no response has arrived. TCP would
+    /// keep it, and retransmit so rarely that it stays silent long after a partition has healed.
+    pub(crate) fn new(identity: Identity, stall_interval: Duration) -> Peers {
         Peers {
             identity,
+            stall_interval,
             links: Mutex::default(),
         }
     }
@@ -69,6 +73,7 @@ impl Peers {
             identity: self.identity.clone(),
             peer: node,
             address: address.clone(),
+            stall_interval: self.stall_interval,
         };
         tokio::task::spawn_local(link.run(queue));
         self.links().insert(node, LinkHandle { address, calls });
@@ -103,6 +108,7 @@ struct Link {
     identity: Identity,
     peer: NodeNumber,
     address: Address,
+    stall_interval: Duration,
 }
 
 /// The requests of one connection that have no response yet.
@@ -127,7 +133,7 @@ impl Link {
                     if last_error.take().is_some() {
                         tracing::info!("{node} now reaches {peer}");
                     }
-                    if let Err(error) = exchange(connection, first, &mut queue).await {
+                    if let Err(error) = exchange(connection, first, &mut queue, self.stall_interval).await {
                         tracing::debug!("the connection from {node} to {peer} has ended: {error}");
                     }
                 }
@@ -149,9 +155,8 @@ impl Link {
         let connecting = TcpStream::connect((self.address.host(), self.address.peer_port()));
         let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await;
         let stream = stream.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        stream.set_nodelay(true)?;
 
-        let (connection, other) = shake_hands(stream, &self.identity).await?;
+        let (connection, other) = shake_hands(listener::configure(stream), &self.identity).await?;
         if other.node != self.peer {
             return Err(invalid_data(format!(
                 "it is {}; check the order of --peers",
@@ -163,7 +168,12 @@ impl Link {
 }
 
 /// Sends `first` and the calls in `queue`, and passes on the responses, until the connection ends or stalls.
-async fn exchange(connection: Connection, first: Call, queue: &mut mpsc::Receiver<Call>) -> io::Result<()> {
+async fn exchange(
+    connection: Connection,
+    first: Call,
+    queue: &mut mpsc::Receiver<Call>,
+    stall_interval: Duration,
+) -> io::Result<()> {
     let (mut requests, mut responses) = connection.split();
     let in_flight = RefCell::new(InFlight::default());
 
@@ -191,15 +201,15 @@ async fn exchange(connection: Connection, first: Call, queue: &mut mpsc::Receive
     tokio::select! {
         result = send => result,
         result = receive => result,
-        () = wait_for_stall(&in_flight) => Err(io::ErrorKind::TimedOut.into()),
+        () = wait_for_stall(&in_flight, stall_interval) => Err(io::ErrorKind::TimedOut.into()),
     }
 }
 
-async fn wait_for_stall(in_flight: &RefCell<InFlight>) {
+async fn wait_for_stall(in_flight: &RefCell<InFlight>, interval: Duration) {
     loop {
         let was_waiting = !in_flight.borrow().responders.is_empty();
         let received_before = in_flight.borrow().received;
-        sleep(STALL_INTERVAL).await;
+        sleep(interval).await;
 
         if was_waiting && in_flight.borrow().received == received_before {
             return;

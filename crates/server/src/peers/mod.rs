@@ -12,21 +12,21 @@ pub mod frame;
 pub(crate) mod server;
 
 use crate::data_dir::Identity;
+use crate::listener::Stream;
 use frame::{Frame, FrameCodec, PROTOCOL_VERSION, invalid_data};
 use futures_util::{SinkExt, TryStreamExt};
 use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio_util::codec::Framed;
 
 /// The time in which a connection must be established, and in which the other side must say who it is.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Connection = Framed<TcpStream, FrameCodec>;
+type Connection = Framed<Stream, FrameCodec>;
 
 /// Exchanges identities over a new connection. Returns an error unless the other side belongs to the same cluster. Every cluster
 /// has a node n1, so the numbers alone would let two groups in one room accept each other's messages.
-async fn shake_hands(stream: TcpStream, own: &Identity) -> io::Result<(Connection, Identity)> {
+async fn shake_hands(stream: Stream, own: &Identity) -> io::Result<(Connection, Identity)> {
     let mut connection = Framed::new(stream, FrameCodec::default());
     let hello = Frame::Hello {
         version: PROTOCOL_VERSION,

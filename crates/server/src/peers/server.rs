@@ -2,12 +2,12 @@
 
 use super::frame::{Frame, invalid_data};
 use super::shake_hands;
+use crate::listener::Stream;
 use crate::store::Store;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// The number of connections from peers that may be open.
 pub(crate) const MAX_CONNECTIONS: u32 = 64;
@@ -17,9 +17,12 @@ const MAX_CONCURRENT_REQUESTS: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Passes the requests of one connection to `store`. Any error closes this connection, and no other.
-pub(crate) async fn serve(stream: TcpStream, store: Rc<Store>) {
-    let Ok(remote) = stream.peer_addr() else { return };
+pub(crate) async fn serve(mut stream: Stream, store: Rc<Store>) {
+    let Ok(remote) = stream.get_ref().peer_addr() else {
+        return;
+    };
     let node = store.identity().node;
+    stream.as_mut().set_read_timeout_pinned(Some(IDLE_TIMEOUT));
 
     match respond(stream, &store).await {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -30,14 +33,9 @@ pub(crate) async fn serve(stream: TcpStream, store: Rc<Store>) {
     }
 }
 
-async fn respond(stream: TcpStream, store: &Store) -> io::Result<()> {
+async fn respond(stream: Stream, store: &Store) -> io::Result<()> {
     let (connection, peer) = shake_hands(stream, store.identity()).await?;
     let (responses, requests) = connection.split();
-
-    let requests = stream::try_unfold(requests, async |mut requests| {
-        let request = tokio::time::timeout(IDLE_TIMEOUT, requests.try_next()).await??;
-        Ok(request.map(|request| (request, requests)))
-    });
 
     let handle = async |request| {
         let Frame::Message { call, payload } = request else {
@@ -51,7 +49,7 @@ async fn respond(stream: TcpStream, store: &Store) -> io::Result<()> {
     };
 
     requests
-        .map_ok(|request| handle(request))
+        .map_ok(&handle)
         .try_buffer_unordered(MAX_CONCURRENT_REQUESTS)
         .forward(responses)
         .await

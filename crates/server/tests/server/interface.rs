@@ -27,9 +27,9 @@ fn both_stores_serve_plain_and_conditional_requests() {
             ("PUT /kv/seat\nIf-Match: \"free\"", "Ana", 204, Some("Ana")),
             ("PUT /kv/seat\nIf-Match: \"free\"", "Ben", 412, Some("Ana")),
             ("DELETE /kv/seat\nIf-Match: \"Ben\"", "", 412, Some("Ana")),
-            ("PUT /kv/seat\nSchism-Request-Id: 5-1", "", 204, Some("")),
+            ("PUT /kv/seat\nSchism-Request-Id: 1-1", "", 204, Some("")),
             ("DELETE /kv/seat", "", 204, None),
-            ("PUT /kv/seat\nSchism-Request-Id: 5-1", "", 204, None),
+            ("PUT /kv/seat\nSchism-Request-Id: 1-1", "", 204, None),
         ] {
             assert_eq!(cluster.request(head, body).status, status, "{system:?}: {head}");
             let read = cluster.request("GET /kv/seat", "");
@@ -183,6 +183,8 @@ fn malformed_request_gets_a_client_error_and_writes_nothing() {
         ("PUT /kv/a\nIf-None-Match: \"a\"", 400),
         ("PUT /kv/a\nIf-Match: *\nIf-None-Match: *", 400),
         ("PUT /kv/a\nSchism-Request-Id: 7", 400),
+        ("PUT /kv/a\nSchism-Request-Id: 1000-1", 409),
+        (&format!("PUT /kv/a\nIf-Match: \"{}\"", "0".repeat(65)), 400),
         ("PUT /members/0", 400),
         ("PUT /members/2", 400),
         ("DELETE /members/1", 409),
@@ -212,6 +214,16 @@ fn dual_primary_refuses_more_data_than_it_can_exchange() {
 
     assert_eq!(cluster.request("DELETE /kv/0", "").status, 204);
     assert_eq!(put(8), 204);
+
+    let mut connection = Connection::open(cluster.port(cluster.leader())).unwrap();
+    let is_refused = |key| {
+        connection
+            .request(&format!("DELETE /kv/{key:1>1000}"), "")
+            .unwrap()
+            .status
+            == 507
+    };
+    assert!((0..3000).any(is_refused), "tombstones should count too");
 }
 
 #[test]
@@ -256,4 +268,14 @@ fn client_beyond_the_limit_waits_until_a_connection_ends() {
     // None of the others is closed by the test, so this is served only once the node has closed the oldest.
     assert_eq!(request(cluster.port(1), "GET /status", "").status, 200);
     assert!(idle[0].request("GET /status", "").is_err());
+}
+
+#[test]
+fn client_that_reads_no_response_loses_its_connection() {
+    let cluster = Cluster::found(1, &[]);
+    assert_eq!(cluster.request("PUT /kv/large", vec![0; 256 << 10]).status, 204);
+
+    let mut stream = TcpStream::connect(cluster.address(1)).unwrap();
+    let request = b"GET /kv/large HTTP/1.1\r\nHost: test\r\n\r\n";
+    wait_for("the node to close the connection", || stream.write_all(request).err());
 }

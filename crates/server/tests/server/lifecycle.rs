@@ -134,6 +134,13 @@ fn directory_is_locked_and_belongs_to_one_node() {
         let printed = assert_exits(cluster.command(node, 1).args(options), 65);
         assert!(printed.contains("belongs to n1 of the raft cluster"), "{printed}");
     }
+
+    let identity = cluster.node_dir(1).join("identity.json");
+    fs::rename(&identity, cluster.dir.path().join("saved")).unwrap();
+    assert!(assert_exits(&mut cluster.command(1, 1), 65).contains("it is missing"));
+
+    // This is what an interrupted first start leaves.
+    fs::rename(cluster.dir.path().join("saved"), identity.with_extension("pending")).unwrap();
     cluster.start(1, &[]);
 }
 

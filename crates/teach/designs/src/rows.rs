@@ -17,7 +17,7 @@ pub(crate) struct Rows(BTreeMap<Vec<u8>, EncodedValue>);
 
 /// A change to the [`Rows`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum RowChange {
+pub enum RowChange {
     /// Sets the value of the row with an encoded key.
     Set(Vec<u8>, EncodedValue),
     /// Removes all rows.
@@ -56,7 +56,7 @@ impl Rows {
 
 /// The encoded value of a row.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct EncodedValue(Vec<u8>);
+pub struct EncodedValue(Vec<u8>);
 
 impl EncodedValue {
     /// Decodes the value, or returns an error that names the row `name` if it is not a `T`.
