@@ -115,16 +115,18 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Opens the journal on `disk`, or creates one if the disk is blank, and returns it with its synced records. `format` names
-    /// their encoding. `slack_bytes` of obsolete records are always tolerated without a compaction.
+    /// Opens the journal on `disk`, or creates one if the disk is blank. Passes its synced records to `replay`, and returns it
+    /// with the result. `format` names their encoding. `slack_bytes` of obsolete records are always tolerated without a compaction.
     ///
     /// # Errors
-    /// Returns an error if the disk holds another format, is corrupt or fails. Corrupt and other data is left unchanged.
-    pub fn open<R: DeserializeOwned>(
+    /// Returns an error if the disk holds another format, is corrupt or fails, or if `replay` does. Corrupt and other data is left
+    /// unchanged.
+    pub fn open<R: DeserializeOwned, T>(
         mut disk: Box<dyn Disk>,
         format: &str,
         slack_bytes: u64,
-    ) -> Result<(Journal, Vec<R>), OpenError> {
+        replay: impl FnOnce(Vec<R>) -> Result<T, OpenError>,
+    ) -> Result<(Journal, T), OpenError> {
         let header = match read_header(&mut *disk)? {
             Some(header) => header,
             None => {
@@ -146,12 +148,12 @@ impl Journal {
             is_poisoned: false,
             slack_bytes,
         };
-        let records = journal.read_records()?;
+        let replayed = replay(journal.read_records()?)?;
 
         // This process's responses will depend on the header that it has read. If the sync of that header failed, it is
         // only in the cache, and another sync alone would not write it.
         journal.write_header()?;
-        Ok((journal, records))
+        Ok((journal, replayed))
     }
 
     fn read_records<R: DeserializeOwned>(&mut self) -> Result<Vec<R>, OpenError> {

@@ -81,8 +81,10 @@ struct Queue<C> {
 /// # Errors
 /// Returns the same errors as [`Storage::open`].
 pub fn recover<S: DurableState>(disk: impl Disk, slack_bytes: u64) -> Result<(Journal, Option<S>), OpenError> {
-    let (journal, records) = Journal::open::<Record<S>>(Box::new(disk), S::FORMAT, slack_bytes)?;
+    Journal::open(Box::new(disk), S::FORMAT, slack_bytes, replay)
+}
 
+fn replay<S: DurableState>(records: Vec<Record<S>>) -> Result<Option<S>, OpenError> {
     let mut recovered: Option<S> = None;
     for record in records {
         match (record, &mut recovered) {
@@ -95,7 +97,7 @@ pub fn recover<S: DurableState>(disk: impl Disk, slack_bytes: u64) -> Result<(Jo
             _ => return Err(OpenError::corrupt("the order of the records")),
         }
     }
-    Ok((journal, recovered))
+    Ok(recovered)
 }
 
 impl<H: Host, S: DurableState> Storage<H, S> {

@@ -101,7 +101,7 @@ fn foreign_data_is_rejected_and_left_unchanged() {
 
     let plain_text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
     let other_database = MemoryDevice::default();
-    Journal::open::<()>(Box::new(SimDisk(other_database.clone())), "schism rows 1", 0).unwrap();
+    Journal::open::<(), _>(Box::new(SimDisk(other_database.clone())), "schism rows 1", 0, Ok).unwrap();
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
 
     for (device, found) in [

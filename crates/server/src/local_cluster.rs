@@ -9,7 +9,7 @@ use crate::store::{Status, System};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use hyper::Request;
+use hyper::{Request, Response, StatusCode};
 use schism_kv::host::NodeNumber;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -84,6 +84,11 @@ async fn supervise(node: NodeNumber, mut child: Child, stop: CancellationToken) 
 
     drop(stdin);
     (node, child.wait().await.ok())
+}
+
+async fn get(address: &Address, path: &str) -> Option<Response<Bytes>> {
+    let request = Request::get(path).body(Bytes::new()).ok()?;
+    http_client::send(address, request).await.ok()
 }
 
 /// Returns the error for a node that has ended at its start, with the same exit code.
@@ -184,28 +189,28 @@ impl LocalCluster<'_> {
         Ok(child)
     }
 
-    /// Waits until every node responds, and one of them leads.
+    /// Waits until every node responds, and one of them serves.
     async fn wait_until_ready(&self) {
-        loop {
-            let mut statuses = Vec::new();
-            for address in &self.addresses {
-                statuses.extend(self.request_status(address).await);
-            }
-
-            let leads = |status: &Status| status.leader == Some(status.identity.node);
-            if statuses.len() == self.addresses.len() && statuses.iter().any(leads) {
-                return;
-            }
+        while !self.is_ready().await {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns `None` if no node of this cluster responds at `address`. One of another cluster may have the port.
-    async fn request_status(&self, address: &Address) -> Option<Status> {
-        let request = Request::get("/status").body(Bytes::new()).ok()?;
-        let response = http_client::send(address, request).await.ok()?;
-        let status: Status = serde_json::from_slice(response.body()).ok()?;
-        (status.identity.cluster == self.description.cluster).then_some(status)
+    async fn is_ready(&self) -> bool {
+        let mut serves = false;
+        for address in &self.addresses {
+            let status = get(address, "/status").await;
+            let status = status.and_then(|response| serde_json::from_slice::<Status>(response.body()).ok());
+
+            // A node of another cluster may have the port.
+            if status.is_none_or(|status| status.identity.cluster != self.description.cluster) {
+                return false;
+            }
+
+            let read = get(address, "/kv/any").await;
+            serves |= read.is_some_and(|read| matches!(read.status(), StatusCode::OK | StatusCode::NOT_FOUND));
+        }
+        serves
     }
 
     /// Records that the cluster is founded, and prints commands to try.

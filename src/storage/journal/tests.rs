@@ -147,8 +147,8 @@ struct Database {
 
 impl Database {
     fn open(device: &FaultyDevice, slack_bytes: u64) -> Result<Database, OpenError> {
-        let (journal, records) = Journal::open::<RowMap>(Box::new(device.clone()), FORMAT, slack_bytes)?;
-        let rows = records.into_iter().flatten().collect();
+        let merge = |records: Vec<RowMap>| Ok(records.into_iter().flatten().collect());
+        let (journal, rows) = Journal::open(Box::new(device.clone()), FORMAT, slack_bytes, merge)?;
         Ok(Database { journal, rows })
     }
 
@@ -407,4 +407,16 @@ fn header_with_a_valid_checksum_but_an_impossible_range_is_corrupt() {
     bytes.resize(GROWTH_STEP as usize, 0);
 
     assert!(Machine::new().detects_damage(bytes));
+}
+
+#[test]
+fn journal_whose_records_are_rejected_is_not_written() {
+    let device = FaultyDevice::default();
+    Database::open(&device, 0).unwrap();
+    let operation_count = || device.0.lock().counter.operation_count();
+    let before = operation_count();
+
+    let reject = |_: Vec<RowMap>| Err::<(), _>(OpenError::corrupt("a row"));
+    assert!(Journal::open(Box::new(device.clone()), FORMAT, 0, reject).is_err());
+    assert_eq!(operation_count(), before);
 }
