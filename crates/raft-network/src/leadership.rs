@@ -1,9 +1,10 @@
-//! Finding the leader, and transferring its role.
+//! Finding the leader and the members that respond to it, and transferring its role.
 
 use crate::transport::Transport;
 use openraft::rt::{Instant, WatchReceiver};
 use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftTypeConfig};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Returns a follower's leader, unless it has been silent for an election timeout. With pre-vote, openraft names the old
@@ -19,6 +20,21 @@ pub fn responsive_leader<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine
     }
 
     metrics.current_leader.clone()
+}
+
+/// Returns this node, and if it leads, the members that have responded to it within an election timeout.
+pub fn responsive_members<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine<C>>) -> BTreeSet<C::NodeId> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let timeout = Duration::from_millis(raft.config().election_timeout_max);
+
+    let mut members = BTreeSet::from([raft.node_id().clone()]);
+    for (member, last_response) in metrics.heartbeat.iter().flatten() {
+        if last_response.as_ref().is_some_and(|time| time.elapsed() < timeout) {
+            members.insert(member.clone());
+        }
+    }
+    members
 }
 
 /// Asks the node at `successor` to take over, if it is a voter. openraft would also make a learner the leader.

@@ -11,11 +11,12 @@
 //! leadership to the voter with the longest log (sections 3.10 and 4.2.2).
 
 use crate::SupportedTypeConfig;
+use crate::leadership::responsive_members;
 use crate::network::Network;
 use crate::transport::{Request, Transport};
 use futures_util::future::join_all;
 use openraft::errors::{ClientWriteError, RaftError};
-use openraft::rt::{Instant, WatchReceiver};
+use openraft::rt::WatchReceiver;
 use openraft::storage::RaftStateMachine;
 use openraft::type_config::alias::{LogIdOf, NodeIdOf, NodeOf, StoredMembershipOf};
 use openraft::{ChangeMembers, Precondition, Raft, RaftMetrics};
@@ -146,7 +147,8 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>, M: RaftStateMachine<C>> A
         // A part of a change must not leave the cluster with voters that have no working majority.
         let silent = &self.change.members() - &self.network.addresses(nodes.keys().cloned());
         let pending = &silent | &self.network.addresses(lagging);
-        let has_working_majority = self.responsive_nodes(&voters).len() > self.change.voters.len() / 2;
+        let responsive_voters = self.network.addresses(&voters & &responsive_members(self.raft));
+        let has_working_majority = responsive_voters.len() > self.change.voters.len() / 2;
         if !pending.is_empty() && !has_working_majority {
             return Ok(MembershipResult::Unknown);
         }
@@ -222,17 +224,6 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>, M: RaftStateMachine<C>> A
             Ok(_) => BTreeSet::new(),
             Err(_) => find_lagging(&self.raft.metrics().borrow_watched()),
         }
-    }
-
-    /// Returns the addresses of those `nodes` that have responded to this leader within the timeout.
-    fn responsive_nodes(&self, nodes: &BTreeSet<C::NodeId>) -> BTreeSet<T::Address> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-
-        let silence = |id| Some(metrics.heartbeat.as_ref()?.get(id)?.as_ref()?.elapsed());
-        let is_responsive = |id| id == self.raft.node_id() || silence(id).is_some_and(|time| time < self.timeout);
-        self.network
-            .addresses(nodes.iter().filter(|id| is_responsive(id)).cloned())
     }
 
     /// Commits `change` if `expected` is still the latest configuration, and returns the new one. The condition keeps an

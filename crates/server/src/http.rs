@@ -1,7 +1,7 @@
 //! The HTTP interface for clients and administrators. `docs/reference/server.md` lists its requests and statuses.
 
 use crate::listener::Stream;
-use crate::store::{MemberChange, Role, Status, Store};
+use crate::store::{MemberChange, RemovalError, Role, Store};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
@@ -203,21 +203,14 @@ async fn status(State(store): State<SharedStore>) -> impl IntoResponse {
 async fn change_member(store: Rc<Store>, number: NonZeroU16, request: Request) -> Result<Response, Problem> {
     let node = NodeNumber(number.get());
     let (head, body) = request.into_parts();
-    let Status { members, role, .. } = store.status();
-    let is_member = || store.status().members.iter().any(|member| member.node == node);
-    let was_member = is_member();
+    let was_leader = store.status().role == Role::Leader;
+    let was_member = store.is_member(node);
 
     let change = if head.method == Method::PUT {
         introduce(&store, node, &read_body(body).await?)?;
         MemberChange::Add(node)
-    } else if members
-        .iter()
-        .filter(|member| member.votes)
-        .map(|member| member.node)
-        .eq([node])
-    {
-        return Err(Problem::new(StatusCode::CONFLICT, "the last voter cannot be removed"));
     } else {
+        check_removal(&store, node)?;
         MemberChange::Remove(node)
     };
 
@@ -226,14 +219,16 @@ async fn change_member(store: Rc<Store>, number: NonZeroU16, request: Request) -
         let result = result.ok_or_else(|| Problem::bad_request("the members of dual-primary are fixed"))?;
         match (result, change) {
             // A leader that is deposed may have made a part of the change.
-            (MembershipResult::Refused { .. }, _) if role == Role::Leader => break,
+            (MembershipResult::Refused { .. }, _) if was_leader => break,
             (MembershipResult::Refused { leader }, _) => return redirect(&store, leader, &head.uri),
             (MembershipResult::Done, MemberChange::Remove(_)) if !was_member => {
                 return Err(Problem::new(StatusCode::NOT_FOUND, format!("{node} is not a member")));
             }
             (MembershipResult::Done, _) => return Ok(StatusCode::NO_CONTENT.into_response()),
             // A node that has answered is a learner by now.
-            (MembershipResult::Incomplete { .. } | MembershipResult::Unknown, MemberChange::Add(_)) if !is_member() => {
+            (MembershipResult::Incomplete { .. } | MembershipResult::Unknown, MemberChange::Add(_))
+                if !store.is_member(node) =>
+            {
                 let cluster = &store.identity().cluster;
                 let text = format!("refused: {node} does not answer; start it with --id {number} --cluster {cluster}");
                 return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, text));
@@ -259,6 +254,16 @@ fn introduce(store: &Store, node: NodeNumber, body: &[u8]) -> Result<(), Problem
     store.introduce(node, address).map_err(|present| {
         let text = format!("{node} is at {present}; give a node at another address a new number");
         Problem::new(StatusCode::CONFLICT, text)
+    })
+}
+
+fn check_removal(store: &Store, node: NodeNumber) -> Result<(), Problem> {
+    store.check_removal(node).map_err(|error| match error {
+        RemovalError::LastVoter => Problem::new(StatusCode::CONFLICT, "the last voter cannot be removed"),
+        RemovalError::NoMajority => Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("refused: without {node}, no majority would respond; first start or remove the silent voters"),
+        ),
     })
 }
 

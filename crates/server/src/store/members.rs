@@ -4,6 +4,7 @@ use super::{Node, Store};
 use crate::address::Address;
 use openraft::rt::WatchReceiver;
 use schism_kv::host::NodeNumber;
+use schism_raft_network::leadership::responsive_members;
 use schism_raft_network::membership::{MembershipChange, MembershipResult};
 use std::collections::BTreeSet;
 
@@ -15,12 +16,41 @@ pub(crate) enum MemberChange {
     Remove(NodeNumber),
 }
 
+/// The reason why a member must stay.
+pub(crate) enum RemovalError {
+    LastVoter,
+    /// Too few of the other voters respond. The new configuration would take effect at once, and could commit nothing.
+    NoMajority,
+}
+
 impl Store {
+    /// Returns whether `node` is a voter or a learner, as far as this node knows.
+    pub(crate) fn is_member(&self, node: NodeNumber) -> bool {
+        self.status().members.iter().any(|member| member.node == node)
+    }
+
+    /// Returns an error if this node leads, and the cluster could not serve without `removed`.
+    pub(crate) fn check_removal(&self, removed: NodeNumber) -> Result<(), RemovalError> {
+        let Node::Raft(node, _) = &self.node else { return Ok(()) };
+        if !node.serves_clients() {
+            return Ok(());
+        }
+
+        let remaining: BTreeSet<_> = node.raft().voter_ids().filter(|id| id.number != removed).collect();
+        let responsive = &remaining & &responsive_members(node.raft());
+        if remaining.is_empty() {
+            Err(RemovalError::LastVoter)
+        } else if responsive.len() <= remaining.len() / 2 {
+            Err(RemovalError::NoMajority)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Notes that `node` runs at `address`. Returns its present address instead if that differs, and if the node is a member or
     /// in `--peers`.
     pub(crate) fn introduce(&self, node: NodeNumber, address: Address) -> Result<(), Address> {
-        let is_member = self.status().members.iter().any(|member| member.node == node);
-        let is_fixed = is_member || self.given_addresses.contains_key(&node);
+        let is_fixed = self.is_member(node) || self.given_addresses.contains_key(&node);
 
         match self.address(node) {
             Some(present) if is_fixed && present != address => Err(present),

@@ -4,7 +4,7 @@ mod members;
 mod startup;
 mod status;
 
-pub(crate) use members::MemberChange;
+pub(crate) use members::{MemberChange, RemovalError};
 pub(crate) use startup::Settings;
 pub(crate) use status::{Role, Status};
 

@@ -69,7 +69,9 @@ impl Cluster {
         // These are below the ephemeral ports of all platforms.
         let reservation = wait_for("free ports", || {
             let base = 12_000 + 200 * rand::random_range(0..70) + 10 * rand::random_range(0..10);
-            bind(base).filter(|_| (base + 1..base + 10).all(is_free))
+            let reservation = bind(base)?;
+            let mut node_ports = base + 1..base + 10;
+            node_ports.all(is_free).then_some(reservation)
         });
 
         Cluster {

@@ -48,6 +48,24 @@ fn added_node_gets_a_snapshot_of_several_chunks_and_can_serve_alone() {
 }
 
 #[test]
+fn removal_is_refused_if_the_remaining_voters_have_no_majority() {
+    let mut cluster = Cluster::new(3);
+    for node in [1, 2] {
+        cluster.start(node, &["--new-cluster"]);
+    }
+
+    let removal = wait_for("the leader to decide", || {
+        let response = request(cluster.port(cluster.leader()), "DELETE /members/2", "");
+        (response.status != 307).then_some(response)
+    });
+    assert_eq!(removal.status, 503, "{}", removal.text());
+    assert_eq!(cluster.request("PUT /kv/seat", "Ana").status, 204);
+
+    assert_eq!(cluster.request("DELETE /members/3", "").status, 204);
+    assert_eq!(voters(&cluster), [1, 2]);
+}
+
+#[test]
 fn node_with_a_new_disk_takes_part_only_once_it_is_added() {
     let mut cluster = Cluster::found(3, &[]);
     assert_eq!(cluster.request("PUT /kv/seat", "Ana").status, 204);
