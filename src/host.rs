@@ -58,7 +58,7 @@ pub trait Host: Clone + Send + Sync + 'static {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T>;
 
-    /// Tells whoever watches the node what it has done. The node never depends on this.
+    /// Reports what the node has done, for logs and traces. The node never depends on this.
     fn report(&self, _event: Event<'_>) {}
 }
 
@@ -115,7 +115,8 @@ pub enum Event<'a> {
         /// Its place in the log, if the store has one.
         entry: Option<EntryId>,
     },
-    /// This node, as the leader or primary, has told a client that its command has taken effect.
+    /// This node, as the leader or primary, has replied that a command has taken effect. Dual-primary reports this itself,
+    /// because the reply may reach the client through another node.
     Acknowledged {
         /// The ID that the client gave the command.
         request_id: Option<RequestId>,

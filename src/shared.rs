@@ -23,7 +23,7 @@ impl<T> Shared<T> {
         self.lock()
     }
 
-    /// A panic ends the node, so only someone who examines it afterwards can find the lock poisoned.
+    /// A panic ends the node, so the lock can be poisoned only for a test that examines the value afterwards.
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

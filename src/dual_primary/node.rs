@@ -261,7 +261,7 @@ impl<H: Host> Node<H> {
     /// Applies `change`, and starts to make it durable.
     pub(super) fn persist(&self, change: Change) {
         self.storage.update(change);
-        // Whoever depends on the change waits for it, and sees any error.
+        // A task that depends on the change waits for it, and sees any error.
         self.storage.flush(drop);
     }
 

@@ -16,7 +16,7 @@ use super::transport::HostTransport;
 use super::type_config::TypeConfig;
 use super::witness;
 use crate::encoding::{decode, encode};
-use crate::host::{Event, Host, NodeNumber};
+use crate::host::{Host, NodeNumber};
 use crate::kv::{ApplyResult, Command, Op, Reply, Response};
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -107,19 +107,11 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
             return Reply::Refused { leader: self.leader() };
         }
 
-        let request_id = command.request_id;
-        let key = command.key.clone();
         // openraft's futures are kilobytes in size. They are boxed so that moving the enclosing future is cheap.
-        let reply = match command.op {
-            Op::Get => Box::pin(self.read(&key)).await,
+        match command.op {
+            Op::Get => Box::pin(self.read(&command.key)).await,
             Op::Put(..) | Op::Delete(_) => Box::pin(self.write(command)).await,
-        };
-
-        if let Reply::Done { term, .. } = reply {
-            let key = &key;
-            self.host.report(Event::Acknowledged { request_id, key, term });
         }
-        reply
     }
 
     /// Appends `command` to the log, and waits until it is committed and applied.
@@ -153,7 +145,7 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
     }
 
     /// Reads `key` from this node's own copy, without asking any other. The value may be arbitrarily stale.
-    pub fn read_applied(&self, key: &[u8]) -> Reply {
+    pub(crate) fn read_applied(&self, key: &[u8]) -> Reply {
         let value = self.state.read().store.values().get(key).cloned();
         Reply::Done {
             response: Response::Value(value),
@@ -172,11 +164,6 @@ impl<H: Host, M: RaftStateMachine<TypeConfig<H>, SnapshotData = Bytes>> Node<H, 
         };
         let written = self.raft.client_write(Arc::new(without_effect)).await.ok()?;
         Some(written.log_id.index)
-    }
-
-    /// Returns whether this node votes but serves no clients.
-    pub fn is_witness(&self) -> bool {
-        self.is_witness
     }
 
     /// Returns whether this node takes itself for the leader, and is no witness.

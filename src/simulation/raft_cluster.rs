@@ -199,26 +199,35 @@ impl Process {
             .with_snapshot_hash(|data| Some(describe_snapshot(&current_host(), data)));
 
         let node = Node::start(sim_host.clone(), &settings.node, id, log, state_machine, state).await?;
+
+        // A witness refuses every request of a client, which the store's own read path does.
+        let is_witness = settings.node.witnesses.contains(&id.number);
+        let read_mode = if is_witness {
+            ReadMode::ReadIndex
+        } else {
+            settings.read_mode
+        };
         Ok(Process {
             host: host.clone(),
             sim_host,
             node,
             observer,
-            read_mode: settings.read_mode,
+            read_mode,
         })
     }
 
     async fn execute(&self, command: Command) -> Reply {
-        let is_local_read = self.read_mode == ReadMode::Local && command.op == Op::Get && !self.node.is_witness();
-        if !is_local_read {
-            return self.node.execute(command).await;
-        }
+        let request_id = command.request_id;
+        let key = command.key.clone();
+        let reply = match (self.read_mode, &command.op) {
+            (ReadMode::Local, Op::Get) => self.node.read_applied(&key),
+            _ => self.node.execute(command).await,
+        };
 
-        let reply = self.node.read_applied(&command.key);
         if let Reply::Done { term, .. } = reply {
             self.sim_host.report(Event::Acknowledged {
-                request_id: command.request_id,
-                key: &command.key,
+                request_id,
+                key: &key,
                 term,
             });
         }

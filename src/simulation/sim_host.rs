@@ -76,10 +76,8 @@ impl SimHost {
         initial: impl FnOnce() -> S,
     ) -> Result<Storage<SimHost, S>, OpenError> {
         let storage = Storage::open(self.clone(), SimDisk(self.host.disk()), slack_bytes, initial)?;
-        let is_first = self
-            .probe
-            .set(DurabilityProbe::new(&self.host, storage.state()))
-            .is_ok();
+        let probe = DurabilityProbe::new(&self.host, storage.state());
+        let is_first = self.probe.set(probe).is_ok();
         assert!(is_first, "a process should open one storage");
         Ok(storage)
     }
