@@ -13,6 +13,7 @@ use schism_property_tests::{
     power_loss_schedules,
 };
 use schism_run::RunOutcome;
+use schism_scenario::CoveragePoint;
 use schism_trace::{HostId, MessageKind};
 use std::ops::Range;
 
@@ -217,6 +218,53 @@ fn raft_never_split_brains_under_any_partition_with_a_learner() -> Result<(), Fa
     }
 
     check_schedules(&cases, &RAFT, is_safe_and_recovers)?;
+    Ok(())
+}
+
+/// The generated cases have so little data that a snapshot usually fits into one message. Here, the sessions of many clients
+/// need several.
+#[test]
+fn raft_assembles_a_snapshot_whose_chunks_are_lost_reordered_or_duplicated() -> Result<(), Failure> {
+    let traffic = Traffic {
+        links: Links {
+            peers: Peers::OtherNodes,
+            direction: Direction::Both,
+        },
+        kind: Some(MessageKind::InstallSnapshot),
+        percent: 50,
+    };
+    let max_delay_ms = 100;
+    let actions = [
+        Action::Loss(traffic.clone()),
+        Action::Reordering {
+            traffic: traffic.clone(),
+            max_delay_ms,
+        },
+        Action::Duplication { traffic, max_delay_ms },
+    ];
+
+    let mut cases = Vec::new();
+    for action in actions {
+        let mut scenario = ScenarioBuilder::new(3);
+        scenario.set_clients(40);
+        scenario.workload.operations = 200;
+        scenario.settings.entries_per_message = Some(1);
+        scenario.snapshot_often();
+
+        let follower = Node::Index(2);
+        let on_follower = |start_ms, action, duration_ms| Step {
+            start: Start::AfterMs(start_ms),
+            action,
+            target: Nodes::One(follower),
+            end: End::AfterMs(duration_ms),
+        };
+        scenario.steps = vec![on_follower(200, Action::Crash, 1800), on_follower(1700, action, 1000)];
+        cases.extend((0..4).map(|seed| scenario.to_schedule(seed)));
+    }
+
+    for outcome in check_schedules(&cases, &RAFT, is_safe_and_recovers)? {
+        assert!(outcome.coverage.contains_key(&CoveragePoint::SnapshotInstalled));
+    }
     Ok(())
 }
 
