@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 /// The distance from a node's port for clients to its port for peers.
 pub(crate) const PEER_PORT_OFFSET: u16 = 100;
@@ -19,9 +19,16 @@ pub(crate) fn server() -> Command {
 
 /// Runs `command`, asserts its exit code, and returns what it has printed.
 pub(crate) fn assert_exits(command: &mut Command, code: i32) -> String {
-    let output = command.output().unwrap();
-    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{command:?}: {printed}");
+    // With a pipe, the test would hang on a node that starts although it should not.
+    let output = NamedTempFile::new().unwrap();
+    let file = output.reopen().unwrap();
+    command.stdout(file.try_clone().unwrap()).stderr(file);
+
+    let mut process = Process(command.spawn().unwrap());
+    let status = wait_for("the command to end", || process.0.try_wait().unwrap());
+
+    let printed = fs::read_to_string(output).unwrap();
+    assert_eq!(status.code(), Some(code), "{command:?}: {printed}");
     printed
 }
 
