@@ -195,10 +195,13 @@ fn malformed_request_gets_a_client_error_and_writes_nothing() {
     }
     assert_eq!(request(port, "PUT /kv/a", vec![0; (256 << 10) + 1]).status, 413);
     assert_eq!(request(port, "PUT /kv/b", vec![0; 256 << 10]).status, 204);
-    assert_eq!(
-        Connection::open(port).unwrap().send(b"hello\r\n\r\n").unwrap().status,
-        400
-    );
+
+    let send = |bytes: &[u8]| Connection::open(port).unwrap().send(bytes).unwrap();
+    assert_eq!(send(b"hello\r\n\r\n").status, 400);
+    // With more than the node reads, it would reset the connection.
+    let mut incomplete_head = b"PUT /kv/a HTTP/1.1\r\nLong: ".to_vec();
+    incomplete_head.resize(64 << 10, b'x');
+    assert_eq!(send(&incomplete_head).status, 431);
 
     assert_eq!(request(port, "GET /kv/a", "").status, 404);
 }
