@@ -166,6 +166,7 @@ impl RequestError {
 }
 
 /// The texts from which a request is built.
+#[derive(Clone)]
 pub(crate) struct RequestParts<'a> {
     pub method: &'a str,
     pub url: &'a str,

@@ -3,7 +3,8 @@
 use crate::clients::{ClientHosts, find_node, http_connection};
 use crate::http_spec::{RequestError, RequestParts};
 use crate::spec::{CommandSpec, SetupScope, SystemSpec};
-use hyper::Uri;
+use hyper::header::LOCATION;
+use hyper::{Request, Response, StatusCode, Uri};
 use schism_linux::DATA_DIR;
 use schism_scenario::HostSettings;
 use schism_service::{ClusterLayout, PlaceholderDefinitions};
@@ -20,6 +21,8 @@ use std::time::Duration;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before a step of the set-up is repeated. The servers that it needs may still be starting.
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The number of redirects after which a request fails. Nodes that disagree about the leader redirect in a cycle.
+const MAX_REDIRECTS: usize = 3;
 
 /// Returns the placeholders that describe the second node of a command.
 pub(crate) fn peer_parameters(peer: HostId, hosts: &HostSettings) -> [(String, String); 4] {
@@ -220,8 +223,8 @@ impl Operator {
         response.unwrap_or(Err(CommandError::Timeout(timeout)))
     }
 
-    /// Sends the HTTP request of `command` from `node`. It succeeds if the response meets one of the command's `ok`
-    /// conditions or, without those, has a 2xx status.
+    /// Sends the HTTP request of `command` from `node`, and follows redirects. It succeeds if a response meets one of the
+    /// command's `ok` conditions or, without those, has a 2xx status.
     async fn request(
         &self,
         command: &CommandSpec,
@@ -231,8 +234,42 @@ impl Operator {
     ) -> Result<(), CommandError> {
         let placeholders = definitions.placeholders(node, &self.layout, |_| DATA_DIR.to_owned());
         let placeholders = placeholders.expect("lists were validated");
-        let (request, url) = parts.build(&placeholders)?;
-        let Some(server) = find_node(self.layout.nodes(), &definitions.hosts, &url) else {
+        let (mut request, mut url) = parts.build(&placeholders)?;
+        let mut redirects = 0;
+
+        loop {
+            let (response, exchange) = self.send(node, request, url).await?;
+            let is_success = match &command.ok {
+                Some(conditions) => conditions
+                    .iter()
+                    .any(|condition| condition.matches(&response, &placeholders)),
+                None => response.status().is_success(),
+            };
+            if is_success {
+                return Ok(());
+            }
+
+            let location = match redirect_location(&response) {
+                Some(location) if redirects < MAX_REDIRECTS => location,
+                _ => return Err(CommandError::Unsuccessful { exchange }),
+            };
+            let redirected = RequestParts {
+                url: location,
+                ..parts.clone()
+            };
+            (request, url) = redirected.build(&placeholders)?;
+            redirects += 1;
+        }
+    }
+
+    /// Sends `request` from `node` to the server of `url`. Returns the response, and the line of the log that describes both.
+    async fn send(
+        &self,
+        node: HostId,
+        request: Request<String>,
+        url: Uri,
+    ) -> Result<(Response<String>, String), CommandError> {
+        let Some(server) = find_node(self.layout.nodes(), &self.spec.definitions.hosts, &url) else {
             return Err(CommandError::UnknownHost(url));
         };
 
@@ -253,19 +290,16 @@ impl Operator {
             response.body().trim()
         );
         self.hosts.log(node, &exchange);
-
-        let is_success = match &command.ok {
-            Some(conditions) => conditions
-                .iter()
-                .any(|condition| condition.matches(&response, &placeholders)),
-            None => response.status().is_success(),
-        };
-        if is_success {
-            Ok(())
-        } else {
-            Err(CommandError::Unsuccessful { exchange })
-        }
+        Ok((response, exchange))
     }
+}
+
+/// Returns the absolute URL at which `response` asks for the same request again. The other redirects may change its method
+/// (RFC 9110, section 15.4).
+fn redirect_location(response: &Response<String>) -> Option<&str> {
+    let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&response.status());
+    let location = response.headers().get(LOCATION)?.to_str().ok()?;
+    (keeps_method && location.starts_with("http://")).then_some(location)
 }
 
 /// Returns the disk for which `step` runs once. A step for the whole cluster is not repeated on a new disk.

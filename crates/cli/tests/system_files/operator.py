@@ -55,6 +55,11 @@ def serve(founder, *flags):
             headers = dict(line.decode().lower().split(":", 1) for line in iter(self.rfile.readline, b"\r\n"))
 
             body = json.loads(self.rfile.read(int(headers.get("content-length", 0))) or "null")
+            if path.startswith("/redirect/"):
+                location = "http://" + path.removeprefix("/redirect/")
+                self.wfile.write(f"HTTP/1.0 307 Temporary Redirect\r\nLocation: {location}\r\n\r\n".encode())
+                return
+
             reply = json.dumps(respond(*(path + "/").split("/")[1:3], body)).encode()
             self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + reply)
 

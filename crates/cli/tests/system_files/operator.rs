@@ -80,6 +80,26 @@ fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
 }
 
 #[test]
+fn command_follows_up_to_three_redirects() {
+    let with_redirects = |count| {
+        let dir = write_store(&command("probe", "n2", "n1"));
+        let url = format!("{}{{peer_address}}/get", "{address}/redirect/".repeat(count));
+        edit(&dir, "store.toml", "{peer_address}/get", &url);
+        dir
+    };
+
+    let log = assert_prints(
+        &with_redirects(3),
+        &format!("{RUN} --log"),
+        exit::OK,
+        "command `probe` succeeded",
+    );
+    assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
+
+    assert_prints(&with_redirects(4), RUN, exit::INCONCLUSIVE, "returned 307");
+}
+
+#[test]
 fn command_that_never_succeeds_is_not_tested() {
     for (fault, reason) in [
         // n1 probes n2, which does not hold the data.
