@@ -22,8 +22,19 @@ pub fn responsive_leader<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine
     metrics.current_leader.clone()
 }
 
+/// Returns whether those of `voters` that respond to this leader are a majority of a configuration with `voter_count` voters.
+/// A configuration takes effect before it is committed, so one without such a majority stops the cluster.
+pub fn has_working_majority<C: RaftTypeConfig>(
+    raft: &Raft<C, impl RaftStateMachine<C>>,
+    voters: &BTreeSet<C::NodeId>,
+    voter_count: usize,
+) -> bool {
+    let responsive_voters = voters & &responsive_members(raft);
+    responsive_voters.len() > voter_count / 2
+}
+
 /// Returns this node, and if it leads, the members that have responded to it within an election timeout.
-pub fn responsive_members<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine<C>>) -> BTreeSet<C::NodeId> {
+fn responsive_members<C: RaftTypeConfig>(raft: &Raft<C, impl RaftStateMachine<C>>) -> BTreeSet<C::NodeId> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let timeout = Duration::from_millis(raft.config().election_timeout_max);

@@ -11,7 +11,7 @@
 //! leadership to the voter with the longest log (sections 3.10 and 4.2.2).
 
 use crate::SupportedTypeConfig;
-use crate::leadership::responsive_members;
+use crate::leadership::has_working_majority;
 use crate::network::Network;
 use crate::transport::{Request, Transport};
 use futures_util::future::join_all;
@@ -144,12 +144,11 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>, M: RaftStateMachine<C>> A
         let lagging = self.wait_for_catch_up(&voters - &current_voters).await;
         voters = &voters - &lagging;
 
-        // A part of a change must not leave the cluster with voters that have no working majority.
+        // A part of a change must not leave the cluster without a working majority. A whole change is made as requested, so
+        // that tests reach configurations that cannot commit.
         let silent = &self.change.members() - &self.network.addresses(nodes.keys().cloned());
         let pending = &silent | &self.network.addresses(lagging);
-        let responsive_voters = self.network.addresses(&voters & &responsive_members(self.raft));
-        let has_working_majority = responsive_voters.len() > self.change.voters.len() / 2;
-        if !pending.is_empty() && !has_working_majority {
+        if !pending.is_empty() && !has_working_majority(self.raft, &voters, self.change.voters.len()) {
             return Ok(MembershipResult::Unknown);
         }
 

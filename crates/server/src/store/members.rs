@@ -4,7 +4,7 @@ use super::{Node, Store};
 use crate::address::Address;
 use openraft::rt::WatchReceiver;
 use schism_kv::host::NodeNumber;
-use schism_raft_network::leadership::responsive_members;
+use schism_raft_network::leadership::has_working_majority;
 use schism_raft_network::membership::{MembershipChange, MembershipResult};
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub(crate) enum MemberChange {
 /// The reason why a member must stay.
 pub(crate) enum RemovalError {
     LastVoter,
-    /// Too few of the other voters respond. The new configuration would take effect at once, and could commit nothing.
+    /// Too few of the other voters respond.
     NoMajority,
 }
 
@@ -37,10 +37,9 @@ impl Store {
         }
 
         let remaining: BTreeSet<_> = node.raft().voter_ids().filter(|id| id.number != removed).collect();
-        let responsive = &remaining & &responsive_members(node.raft());
         if remaining.is_empty() {
             Err(RemovalError::LastVoter)
-        } else if responsive.len() <= remaining.len() / 2 {
+        } else if !has_working_majority(node.raft(), &remaining, remaining.len()) {
             Err(RemovalError::NoMajority)
         } else {
             Ok(())
