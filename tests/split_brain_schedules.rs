@@ -103,12 +103,6 @@ fn stall_leader() -> Vec<Step> {
         peers: Peers::OtherNodes,
         direction,
     };
-    let on_leader = |start_ms, action, duration_ms| Step {
-        start: Start::AfterMs(start_ms),
-        action,
-        target: Nodes::One(Node::Leader),
-        end: End::AfterMs(duration_ms),
-    };
 
     let late_responses = Action::Reordering {
         traffic: Traffic {
@@ -119,10 +113,20 @@ fn stall_leader() -> Vec<Step> {
         max_delay_ms: 800,
     };
     vec![
-        on_leader(60, late_responses, 120),
-        on_leader(120, Action::Partition(links(Direction::Outgoing)), 620),
-        on_leader(0, Action::Clock { drift_percent: -90 }, 620),
+        timed_step(Node::Leader, 60, late_responses, 120),
+        timed_step(Node::Leader, 120, Action::Partition(links(Direction::Outgoing)), 620),
+        timed_step(Node::Leader, 0, Action::Clock { drift_percent: -90 }, 620),
     ]
+}
+
+/// Returns a step that applies `action` to `node`, `delay_ms` after the start of the previous step.
+fn timed_step(node: Node, delay_ms: u64, action: Action, duration_ms: u64) -> Step {
+    Step {
+        start: Start::AfterMs(delay_ms),
+        action,
+        target: Nodes::One(node),
+        end: End::AfterMs(duration_ms),
+    }
 }
 
 /// The other runs are too short to show that a majority which stays connected is never served.
@@ -252,13 +256,10 @@ fn raft_assembles_a_snapshot_whose_chunks_are_lost_reordered_or_duplicated() -> 
         scenario.snapshot_often();
 
         let follower = Node::Index(2);
-        let on_follower = |start_ms, action, duration_ms| Step {
-            start: Start::AfterMs(start_ms),
-            action,
-            target: Nodes::One(follower),
-            end: End::AfterMs(duration_ms),
-        };
-        scenario.steps = vec![on_follower(200, Action::Crash, 1800), on_follower(1700, action, 1000)];
+        scenario.steps = vec![
+            timed_step(follower, 200, Action::Crash, 1800),
+            timed_step(follower, 1700, action, 1000),
+        ];
         cases.extend((0..4).map(|seed| scenario.to_schedule(seed)));
     }
 
