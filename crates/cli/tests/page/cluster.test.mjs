@@ -279,6 +279,14 @@ test("a user's purchase targets the seat on sale and uses an available customer"
   assert.equal(assignFeaturedSale(other, 3).purchases[0].seat, "14D");
 });
 
+test("a fault that never ends does not prolong the featured sale, even if the runs differ in length", () => {
+  const [first, second] = sale.map((run) => ({ ...run, scene: { ...run.scene } }));
+  first.faults = [...first.faults, { ...first.faults[0], until: first.end }];
+  second.end = first.end + 8000;
+
+  assert.equal(assignFeaturedSale([first, second]).until, featured.until);
+});
+
 test("a step seeks to the next visible change", () => {
   const steps = stepTimes([raft, dual]);
   assert.equal(adjacentStepTime(steps, 5999.5, 1), 6000);

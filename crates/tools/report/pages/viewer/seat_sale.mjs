@@ -189,7 +189,8 @@ function chooseFeaturedSale(runs, seat) {
 
   // One earlier sale shows normal operation.
   const before = purchases.findLast((purchase) => purchase.key !== key && purchase.start < seatPurchases[0].start);
-  const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
+  // A fault that never ends lasts until the end of its own run, which may be shorter than the others.
+  const faultEnds = faults.map(({ until }) => until).filter((until) => until < runs[0].end);
   const resolutions = runs.flatMap((run) => resolutionTimes(run, key));
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
 
