@@ -113,7 +113,7 @@ fn each_disk_error_fails_its_own_operation() {
 
 #[test]
 fn docs_list_default_nemesis_ranges() {
-    let page = include_str!("../../../../docs/reference/faults.md");
+    let page = include_str!("../../../../docs/reference/generators.md");
     let ranges = page.split("[nemesis.ranges]").nth(1).unwrap();
     for (field, value) in toml::Table::try_from(schism_faults::nemesis_ranges::NemesisRanges::default()).unwrap() {
         assert!(ranges.contains(&format!("{field} = {value}")), "{field} = {value}");

@@ -638,17 +638,16 @@ fn table_row_name(line: &str) -> Option<&str> {
     Some(name)
 }
 
+fn read_reference(page: &str) -> String {
+    std::fs::read_to_string(format!("../../docs/reference/{page}")).unwrap()
+}
+
 /// The tables in `docs/` must list exactly the names that the code defines.
 #[test]
 fn docs_list_every_fault_trigger_event_and_coverage_point() {
-    let document =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/faults.md")).unwrap();
+    let document = read_reference("faults.md") + &read_reference("generators.md");
 
-    // Two sections have tables of other names.
-    let lists_other_names = |section: &&str| {
-        let title = section.lines().next().unwrap_or_default();
-        title.ends_with(" Fault origins") || title.ends_with(" Recordings")
-    };
+    let lists_other_names = |section: &&str| section.starts_with("# Fault origins\n");
     let sections = document.split("\n##").filter(|section| !lists_other_names(section));
     let documented: Vec<&str> = sections.flat_map(str::lines).filter_map(table_row_name).collect();
 
@@ -687,16 +686,16 @@ fn top_level_fields() -> BTreeSet<String> {
 }
 
 #[test]
-fn fault_reference_shows_the_default_values() {
-    let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
+fn scenario_reference_shows_the_default_values() {
+    let page = read_reference("scenario-files.md");
     let (_, section) = page.split_once("## Scenario file format").unwrap();
     let (_, after_fence) = section.split_once("```toml\n").unwrap();
     let (file, _) = after_fence.split_once("```").unwrap();
-    let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
+    let shown = Scenario::parse("scenario-files.md", file).unwrap();
 
     // The first nine lines have only the required fields, so parsing them gives the default of every other field.
     let minimal: Vec<&str> = file.lines().take(9).collect();
-    let defaults = Scenario::parse("docs/reference/faults.md", &minimal.join("\n")).unwrap();
+    let defaults = Scenario::parse("scenario-files.md", &minimal.join("\n")).unwrap();
 
     // These fields have no default value, so the comparison takes them from the example.
     let TimingConfig {
@@ -722,8 +721,8 @@ fn fault_reference_shows_the_default_values() {
 }
 
 #[test]
-fn fault_reference_documents_every_field() {
-    let page = std::fs::read_to_string("../../docs/reference/faults.md").unwrap();
+fn scenario_reference_documents_every_field() {
+    let page = read_reference("scenario-files.md") + &read_reference("generators.md");
     let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
 
     let tables = [
@@ -739,7 +738,7 @@ fn fault_reference_documents_every_field() {
     for field in tables.into_iter().flatten() {
         assert!(
             identifiers.contains(field.as_str()),
-            "docs/reference/faults.md does not mention `{field}`"
+            "the reference does not mention `{field}`"
         );
     }
 }

@@ -1,5 +1,5 @@
-//! Built-in scenarios from `sims/`, and functions that load a scenario by name or path. See `docs/reference/faults.md`
-//! for the file format.
+//! Built-in scenarios from `sims/`, and functions that load a scenario by name or path. See
+//! `docs/reference/scenario-files.md` for the file format.
 
 /// Embeds a file of `sims/`, whose location `build.rs` explains. The arguments are the parts of its path.
 #[cfg(not(packaged))]
