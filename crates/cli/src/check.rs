@@ -21,7 +21,7 @@ use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::{CliError, CommandStatus, JobsArg, Terminal};
 use schism_models::history::formats::{FormatError, HistoryFileContents, InitialValue, RawHistory};
-use schism_models::models::{ConsistencyModel, MODELS, NamedModel, infer_model};
+use schism_models::models::{ConsistencyModel, MODELS, NamedModel, find_model_mismatch, infer_model};
 use schism_report::atomic_file::write_atomic;
 use schism_report::json_lines;
 use serde::Serialize;
@@ -205,6 +205,9 @@ impl CheckArgs {
 
                 // The only supported name that is not in `MODELS` is `register`.
                 let assume_register = self.model.is_some();
+                if !assume_register && let Some(error) = find_model_mismatch(&history) {
+                    return Err(history_error(file, error));
+                }
                 history
                     .into_register(assume_register)
                     .map_err(|error| history_error(file, error))?

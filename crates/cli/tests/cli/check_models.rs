@@ -48,6 +48,56 @@ fn model_is_inferred_or_given() {
     dir.run_expecting(exit::BAD_INPUT, "check sound.edn --model set");
 }
 
+#[test]
+fn nil_read_is_the_empty_state_of_the_inferred_model() {
+    let dir = TestDir::new();
+    let nil_read = returned("read", "nil");
+
+    for (update, state, model) in [("add", "[5]", "set"), ("add", "5", "counter"), ("append", "[5]", "log")] {
+        let update = completed(0, update, ", :value 5");
+        let read = returned("read", state);
+
+        dir.write("empty.edn", &format!("{nil_read}{update}{read}"));
+        let output = dir.run_expecting(exit::OK, "check empty.edn --format json");
+        assert_eq!(output.last()["model"], model);
+
+        dir.write("lost.edn", &format!("{update}{read}{nil_read}"));
+        dir.run_expecting(exit::VIOLATION, &format!("check lost.edn --model {model}"));
+        assert_ne!(dir.run("check lost.edn").code, exit::OK, "{model}");
+    }
+
+    // This is correct for a counter, and a violation for a set.
+    let updates = completed(0, "add", ", :value 1") + &completed(0, "add", ", :value -1");
+    dir.write("either.edn", &(updates + &nil_read));
+    let output = dir.run_expecting(exit::BAD_INPUT, "check either.edn");
+    assert_mentions(&output.err, "--model set or --model counter");
+}
+
+#[test]
+fn error_names_the_operation_that_prevents_inferring_the_model() {
+    let dir = TestDir::new();
+
+    // The update, a consistent query, the operation at fault, and the model.
+    let cases = [
+        ("add", ("read", "[5]"), ("final-read", "[5]"), "set"),
+        ("add", ("read", "[5]"), ("read", "5"), "set"),
+        ("add", ("read", "5"), ("read", "[5]"), "counter"),
+        ("append", ("read", "[5]"), ("read", "5"), "log"),
+        ("enqueue", ("dequeue", "nil"), ("peek", "5"), "queue"),
+    ];
+    for (update, (query, result), (odd_query, odd_result), model) in cases {
+        let update = completed(0, update, ", :value 5");
+        let consistent = returned(query, result).repeat(2);
+        dir.write("odd.edn", &(update + &returned(odd_query, odd_result) + &consistent));
+
+        let output = dir.run_expecting(exit::BAD_INPUT, "check odd.edn");
+        assert_mentions(
+            &output.err,
+            &format!("line 3: this operation contradicts --model {model}"),
+        );
+    }
+}
+
 /// Several models can have the same operations but different guarantees. A history that violates the strictest model
 /// may be valid under a weaker one, so the violation is reported only if the user names the model.
 #[test]

@@ -10,7 +10,7 @@
 //! operation observed.
 
 use super::ConsistencyModel;
-use super::check_by_model_name::{KeyEvents, NamedModel, acknowledged, has_acknowledged, has_operation, named};
+use super::check_by_model_name::{KeyEvents, NamedModel, are_read_results, has_operation, named};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use schism_checks::history::columnar::CompletionType;
@@ -138,13 +138,9 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
     }
 
     // Registers also support appends, but only of strings, and their reads do not return lists.
-    if has_acknowledged(operations, "read") {
-        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Vector(_)))
-    } else {
-        operations
-            .iter()
-            .all(|operation| !matches!(operation.update_value(), Edn::Text(_)))
-    }
+    let has_text = |operation: &RawOperation| matches!(operation.update_value(), Edn::Text(_));
+    are_read_results(operations, |result| matches!(result, Edn::Vector(_)))
+        .unwrap_or_else(|| !operations.iter().any(has_text))
 }
 
 /// An append that did not fail.
@@ -320,6 +316,11 @@ impl<'a> LogHistory<'a> {
                 (_, CompletionType::Ok, Edn::Vector(result)) => {
                     let from = parse_index(events, op_id, &operation.argument)?.unwrap_or(0);
                     let records = result.iter().map(|record| log.values.intern_edn(record)).collect();
+                    log.reads.push(Read { op_id, from, records });
+                }
+                (_, CompletionType::Ok, Edn::Nil) => {
+                    let from = parse_index(events, op_id, &operation.argument)?.unwrap_or(0);
+                    let records = Vec::new();
                     log.reads.push(Read { op_id, from, records });
                 }
                 (_, CompletionType::Ok, other) => {

@@ -79,15 +79,34 @@ impl NamedModel {
             .iter()
             .find(|operation| !self.operations.contains(&&*operation.f))?;
 
+        Some(self.unsupported_operation_error(operation))
+    }
+
+    fn unsupported_operation_error(&self, operation: &RawOperation) -> FormatError {
         let known = self.operations.join(", ");
         let reason = format!(
             ":{} is not an operation of {}, which supports: {known}; if it is an alias of one of these, rename it",
             operation.f, self.description
         );
-        Some(FormatError {
+        FormatError {
             line: operation.line,
             reason,
-        })
+        }
+    }
+
+    /// Returns an error if the operation at `index` of `history` has a name or a value that this model does not accept.
+    pub(super) fn validate_operation(&self, history: &RawHistory, index: usize) -> Result<(), FormatError> {
+        let operation = &history.operations[index];
+        if !self.operations.contains(&&*operation.f) {
+            return Err(self.unsupported_operation_error(operation));
+        }
+        if has_unknown_value(operation) {
+            return Ok(());
+        }
+
+        // Only the model's parser knows the forms of its values. The verdict on one operation means nothing.
+        let events = KeyEvents::new(vec![operation], history, self.consistency_models[0]);
+        (self.check_events)(&events, SearchBudget::default()).map(drop)
     }
 
     /// Checks the operations of `history` at `indices`, which are those of one key.
@@ -158,6 +177,15 @@ pub(super) fn has_operation(operations: &[RawOperation], f: &str) -> bool {
 
 pub(super) fn has_acknowledged(operations: &[RawOperation], f: &str) -> bool {
     acknowledged(operations, f).next().is_some()
+}
+
+/// Returns whether the result of every acknowledged read is valid, or `None` if no result shows the data type. Nil does
+/// not, because it is the empty state of every model.
+pub(super) fn are_read_results(operations: &[RawOperation], is_valid: fn(&Edn) -> bool) -> Option<bool> {
+    let results = acknowledged(operations, "read").map(|read| &read.result);
+    let mut results = results.filter(|result| **result != Edn::Nil).peekable();
+    results.peek()?;
+    Some(results.all(is_valid))
 }
 
 /// Returns `true` if `operation` is an indeterminate update with an unknown value. This happens when only the missing

@@ -17,7 +17,7 @@
 
 use super::ConsistencyModel;
 use super::check_by_model_name::{
-    KeyEvents, NamedModel, acknowledged, has_acknowledged, has_distinct_adds, has_plain_acknowledgements, named,
+    KeyEvents, NamedModel, are_read_results, has_distinct_adds, has_plain_acknowledgements, named,
 };
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationSpan, OperationTimeline};
@@ -198,11 +198,8 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
         return false;
     }
 
-    if has_acknowledged(operations, "read") {
-        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Integer(_)))
-    } else {
-        has_plain_acknowledgements(operations, "add") && !has_distinct_adds(operations)
-    }
+    are_read_results(operations, |result| matches!(result, Edn::Integer(_)))
+        .unwrap_or_else(|| has_plain_acknowledgements(operations, "add") && !has_distinct_adds(operations))
 }
 
 /// An operation's index, with the amount that it added or the total that it read.

@@ -11,7 +11,8 @@
 
 use super::ConsistencyModel;
 use super::check_by_model_name::{
-    KeyEvents, NamedModel, acknowledged, has_acknowledged, has_distinct_adds, has_operation, has_plain_acknowledgements,
+    KeyEvents, NamedModel, are_read_results, has_acknowledged, has_distinct_adds, has_operation,
+    has_plain_acknowledgements, named,
 };
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
@@ -193,11 +194,14 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
         return false;
     }
 
-    if has_acknowledged(operations, "read") {
-        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Vector(_) | Edn::Set(_)))
-    } else {
-        has_distinct_adds(operations)
+    if let Some(are_lists) = are_read_results(operations, |result| matches!(result, Edn::Vector(_) | Edn::Set(_))) {
+        return are_lists;
     }
+
+    // Every read has returned nil, which is also correct for a counter whose amounts add up to 0.
+    let may_cancel = |add: &RawOperation| matches!(add.update_value(), Edn::Integer(..=0));
+    let may_be_counter = has_acknowledged(operations, "read") && named(operations, "add").any(may_cancel);
+    has_distinct_adds(operations) && !may_be_counter
 }
 
 /// An add that did not fail.

@@ -23,6 +23,12 @@ impl RawHistory {
             .map_err(|error| locate_error(error, is_one_line))
     }
 
+    /// Returns the number of operations that, each by itself, suggest a model other than a register.
+    pub(crate) fn count_non_register_operations(&self) -> usize {
+        let is_rejected = |operation: &&RawOperation| check_operation(operation).is_err();
+        self.operations.iter().filter(is_rejected).count()
+    }
+
     fn into_columns(self, assume_register: bool) -> Result<ColumnarHistory, FormatError> {
         if !assume_register {
             check_unambiguous(&self.operations)?;
