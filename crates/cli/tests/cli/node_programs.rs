@@ -165,3 +165,35 @@ mod maelstrom {
         }
     }
 }
+
+/// Maelstrom kills its nodes, so a node need not handle the end of its input.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[test]
+fn running_maelstrom_node_never_reads_the_end_of_its_input() {
+    const ECHO: &str = r#"
+import json, sys
+for line in sys.stdin:
+    request = json.loads(line)
+    body = request["body"]
+    reply = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], "echo": body.get("echo")}
+    print(json.dumps({"dest": request["src"], "body": reply}), flush=True)
+    print("responded", file=sys.stderr, flush=True)
+    if "invalid" in sys.argv and body["type"] == "echo":
+        print("not a message", flush=True)
+print("end of input", file=sys.stderr, flush=True)
+"#;
+    let dir = TestDir::new();
+    dir.write("nodes.toml", THREE_NODES);
+    dir.write("echo.py", ECHO);
+
+    for (mode, exit_code) in [("valid", exit::OK), ("invalid", exit::VIOLATION)] {
+        let mut command = dir.command("run nodes.toml");
+        command.args(["--system", &format!("maelstrom/echo:python3 echo.py {mode}")]);
+        command.env("SCHISM_PROCESS_LOG", "output");
+        let CommandOutput { code, out, err } = command.output().unwrap().into();
+
+        assert_eq!(code, exit_code, "{out}{err}");
+        assert_contains(&err, "responded");
+        assert!(!err.contains("end of input"), "{err}");
+    }
+}

@@ -52,7 +52,7 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
         host: &host,
         mailbox: &mailbox,
     };
-    let (child, stdin, stdout) = maelstrom_process::spawn(&cluster.program.argv, &host);
+    let (child, mut stdin, stdout) = maelstrom_process::spawn(&cluster.program.argv, &host);
     node.send_setup_request(SetupRequest::Init);
 
     let error = tokio::select! {
@@ -62,9 +62,10 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
             let time = format!("{} ms", host.now().as_millis());
             describe_simulated_exit(status, &time, &child.output()).into()
         }
-        never = node.write_input(stdin) => never,
+        never = node.write_input(&mut stdin) => never,
     };
 
+    child.kill_all();
     cluster.report_program_error(&host, &error);
     pending().await
 }
@@ -111,7 +112,7 @@ struct MaelstromNode<'a> {
 
 impl MaelstromNode<'_> {
     /// Writes the messages in the mailbox to the process.
-    async fn write_input(&self, mut stdin: PipeWriter) -> ! {
+    async fn write_input(&self, stdin: &mut PipeWriter) -> ! {
         let mut id = 0u64;
         loop {
             // No client operation may reach a node before its setup is complete. Once clients have started, a request

@@ -37,6 +37,9 @@ fn build_command(argv: &[String]) -> Command {
 }
 
 /// Starts a process on `host`, and returns it with its standard input and output.
+///
+/// Kill the process before dropping its input. Maelstrom never closes the input of a running node, so many nodes do not
+/// expect its end, and would read it in an endless loop.
 pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeReader) {
     let mut child = build_command(argv).spawn(host);
     let stdin = child.stdin.take().expect("the command is piped");
@@ -87,11 +90,15 @@ async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), ProcessExit
     let (child, mut stdin, mut stdout) = spawn(argv, host);
     // The process may exit without reading its input.
     let _ = stdin.write_all(INIT_LINE.as_bytes()).await;
-    tokio::select! {
+    let started = tokio::select! {
         biased;
         Ok(_) = stdout.read_u8() => Ok(()),
         status = child.wait() => Err(describe_simulated_exit(status, "`init`", &child.output())),
-    }
+    };
+
+    child.kill_all();
+    child.wait().await;
+    started
 }
 
 fn single_node_spec() -> SimulationSpec {
