@@ -321,16 +321,16 @@ pub fn count_leader_changes(trace: &Trace) -> u64 {
     changes
 }
 
-/// Returns the number of operations that each node acknowledged, keyed by node name. Includes nodes with none.
-pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
+/// Returns the number of operations that each node acknowledged. Includes nodes with none.
+pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<HostId, u64> {
     let mut acks = BTreeMap::new();
-    acks.extend(trace.node_ids().map(|node| (trace.name(node).to_owned(), 0)));
+    acks.extend(trace.node_ids().map(|node| (node, 0)));
     for by in history
         .operations
         .iter()
         .filter_map(|operation| operation.acknowledger())
     {
-        *acks.entry(trace.name(by.node).to_owned()).or_default() += 1;
+        *acks.entry(by.node).or_default() += 1;
     }
     acks
 }
@@ -440,7 +440,7 @@ mod tests {
         let history = History {
             operations: vec![put(N3, 0..1), put(N1, 0..1), put(N3, 0..1)],
         };
-        let acks = BTreeMap::from([("n1".to_owned(), 1), ("n2".to_owned(), 0), ("n3".to_owned(), 2)]);
+        let acks = BTreeMap::from([(N1, 1), (N2, 0), (N3, 2)]);
         assert_eq!(acks_by_node(&history, &trace(&[])), acks);
     }
 

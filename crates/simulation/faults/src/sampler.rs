@@ -173,8 +173,12 @@ impl<'a> FaultParameterSampler<'a> {
     }
 }
 
-/// Sorts targets for readability. Order is significant only in a ring.
+/// Sorts targets for readability, with `n2` before `n10`. Order is significant only in a ring.
 pub fn sorted_targets(mut targets: Vec<Target>) -> Vec<Target> {
-    targets.sort();
+    targets.sort_by_cached_key(|Target(name)| {
+        let stem = name.trim_end_matches(|character: char| character.is_ascii_digit());
+        let number = name[stem.len()..].parse::<u64>().ok();
+        (stem.to_owned(), number)
+    });
     targets
 }

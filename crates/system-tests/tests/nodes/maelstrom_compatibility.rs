@@ -3,6 +3,7 @@
 use super::{PARTITION, THREE_NODES, assert_passes, failed_checks, run_program, write_python_program};
 use schism_checks::CheckName;
 use schism_node_protocol::NodeService;
+use schism_trace::HostId;
 
 /// A program that forwards every request to the first node. It keeps the client as the sender, so the first node
 /// responds directly to the client.
@@ -42,7 +43,12 @@ node.run()"#
     let run = run_program(&without_cas, &command, NodeService::LinKv, seed).expect("the run failed");
 
     assert_passes(&run);
-    assert_eq!(run.outcome.acks_by_node["n1"], 120, "{:?}", run.outcome.acks_by_node);
+    assert_eq!(
+        run.outcome.acks_by_node[&HostId(1)],
+        120,
+        "{:?}",
+        run.outcome.acks_by_node
+    );
 }
 
 /// Stateless nodes that proxy to a built-in service have exactly that service's consistency.

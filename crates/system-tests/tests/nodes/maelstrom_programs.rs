@@ -3,7 +3,7 @@
 use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
 use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
-use schism_run::{CompletedRun, RunOptions, run};
+use schism_run::{CompletedRun, RunOptions, RunOutcome, run};
 use schism_trace::{EventKind, HostId};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -239,4 +239,23 @@ fn exit_and_invalid_output_are_panics() {
         );
         assert!(diagnostics(&run).contains(expected), "{code}: {}", diagnostics(&run));
     }
+}
+
+#[test]
+fn twelve_nodes_are_listed_in_numerical_order() {
+    let check_topology = r#"
+        if body["type"] == "topology":
+            assert list(body["topology"]) == [f"n{number}" for number in range(12)]"#;
+    let code = GOSSIP.replace("\n        if body[\"type\"] == \"topology\":", check_topology);
+    assert_ne!(code, GOSSIP);
+    let scenario = THREE_NODES.replace("nodes = 2", "nodes = 11");
+
+    let run = Project::new("python3", &code, &scenario).run(NodeService::Broadcast);
+    assert_passes(&run);
+
+    let json = serde_json::to_string(&run.outcome).unwrap();
+    let positions = (1..=12).map(|number| json.find(&format!("\"n{number}\":")).unwrap());
+    assert!(positions.is_sorted(), "{json}");
+    let parsed: RunOutcome = serde_json::from_str(&json).unwrap();
+    assert_eq!(parsed.acks_by_node, run.outcome.acks_by_node);
 }

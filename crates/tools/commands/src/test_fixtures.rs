@@ -3,7 +3,7 @@
 use schism_checks::{Certificate, CheckName, Verdict, Violation};
 use schism_run::{LivenessResult, PropertyStatus, PropertyTable, RunCounters, RunOutcome};
 use schism_sim::sim::SimulatorKind;
-use schism_trace::digest;
+use schism_trace::{HostId, digest};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the outcome of a run with `seed` that has passed.
@@ -43,7 +43,7 @@ pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
         leader_changes: 1,
         leader_overlap_s: 0.0,
         two_writers_s: 0.0,
-        acks_by_node: BTreeMap::from([("n1".into(), 90)]),
+        acks_by_node: BTreeMap::from([(HostId(1), 90)]),
         availability: Vec::new(),
         recovered_ms: Some(50),
         outages: Vec::new(),

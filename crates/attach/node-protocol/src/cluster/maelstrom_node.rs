@@ -17,10 +17,9 @@ use super::{ClusterState, maelstrom_process};
 use schism_linux::{PipeReader, PipeWriter};
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::time::TrueTime;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
-use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use serde_json::value::{RawValue, to_raw_value};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +40,22 @@ const MAX_BYTES_PER_SECOND: usize = 256 << 20;
 pub(super) enum SetupRequest {
     Init = 1,
     Topology = 2,
+}
+
+#[derive(Serialize)]
+struct SetupBody<'a> {
+    msg_id: u64,
+    #[serde(flatten)]
+    parameters: SetupParameters<'a>,
+    #[serde(rename = "type")]
+    kind: String,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum SetupParameters<'a> {
+    Init { node_id: &'a str, node_ids: Vec<&'a str> },
+    Topology { topology: GridTopology<'a> },
 }
 
 /// Runs a node's process until its host crashes. If the process exits or violates the protocol, this is reported as a
@@ -208,15 +223,28 @@ impl MaelstromNode<'_> {
     fn send_setup_request(&self, request: SetupRequest) {
         let name = self.cluster.router.node_name(self.host.id());
         let names = self.cluster.router.node_names();
-        let mut body = match request {
-            SetupRequest::Init => json!({ "node_id": name, "node_ids": names }),
-            SetupRequest::Topology => json!({ "topology": grid_topology(&names) }),
+        let parameters = match request {
+            SetupRequest::Init => SetupParameters::Init {
+                node_id: name,
+                node_ids: names,
+            },
+            SetupRequest::Topology => SetupParameters::Topology {
+                topology: GridTopology(names),
+            },
         };
-        body["type"] = request.to_string().into();
-        body["msg_id"] = (request as u64).into();
+        let body = SetupBody {
+            msg_id: request as u64,
+            parameters,
+            kind: request.to_string(),
+        };
 
         lock(&self.cluster.pending_setup).insert(self.host.id(), request);
-        self.mailbox.push_local(Envelope::new(SETUP_CLIENT, name, &body));
+        // A `Value` would order the nodes of the topology as text.
+        let request = Envelope {
+            body: to_raw_value(&body).expect("the keys of the body are strings"),
+            ..Envelope::new(SETUP_CLIENT, name, &json!(body))
+        };
+        self.mailbox.push_local(request);
     }
 
     /// Handles a message to [`SETUP_CLIENT`]. Like any Maelstrom client, it ignores all but the response it waits for.
@@ -264,26 +292,28 @@ fn parse_message(line: &str) -> Result<RawMessage, MessageError> {
     })
 }
 
-/// Returns the neighbours of each node in Maelstrom's default topology, a square grid that is filled row by row.
-fn grid_topology<'a>(names: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
-    let side = (names.len() as f64).sqrt().ceil() as usize;
-    let neighbours = |index: usize| {
-        let column = index % side;
-        let below = Some(index + side);
-        let above = index.checked_sub(side);
-        let right = (column + 1 < side).then_some(index + 1);
-        let left = (column > 0).then(|| index - 1);
-        [below, above, right, left]
-            .into_iter()
-            .filter_map(|other| names.get(other?).copied())
-            .collect()
-    };
+/// Maelstrom's default topology, a square grid that is filled row by row with these nodes. It is serialized as a map from
+/// each node, in the same order, to its neighbours.
+struct GridTopology<'a>(Vec<&'a str>);
 
-    names
-        .iter()
-        .enumerate()
-        .map(|(index, name)| (*name, neighbours(index)))
-        .collect()
+impl Serialize for GridTopology<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let GridTopology(names) = self;
+        let side = (names.len() as f64).sqrt().ceil() as usize;
+        let neighbours = |index: usize| -> Vec<&str> {
+            let column = index % side;
+            let below = Some(index + side);
+            let above = index.checked_sub(side);
+            let right = (column + 1 < side).then_some(index + 1);
+            let left = (column > 0).then(|| index - 1);
+            [below, above, right, left]
+                .into_iter()
+                .filter_map(|other| names.get(other?).copied())
+                .collect()
+        };
+
+        serializer.collect_map(names.iter().enumerate().map(|(index, name)| (name, neighbours(index))))
+    }
 }
 
 #[cfg(test)]
@@ -309,9 +339,9 @@ mod tests {
 
     #[test]
     fn topology_is_a_grid() {
-        assert_eq!(json!(grid_topology(&["a"])), json!({ "a": [] }));
+        assert_eq!(json!(GridTopology(vec!["a"])), json!({ "a": [] }));
         assert_eq!(
-            json!(grid_topology(&["a", "b", "c", "d", "e"])),
+            json!(GridTopology(vec!["a", "b", "c", "d", "e"])),
             json!({ "a": ["d", "b"], "b": ["e", "c", "a"], "c": ["b"], "d": ["a", "e"], "e": ["b", "d"] })
         );
     }

@@ -337,7 +337,8 @@ pub struct RunOutcome {
     /// The simulated seconds during which two such leaders both acknowledged writes.
     pub two_writers_s: f64,
     /// The number of scripted operations that each node acknowledged. The counts add up to `acked`.
-    pub acks_by_node: BTreeMap<String, u64>,
+    #[serde(with = "serde_node_names")]
+    pub acks_by_node: BTreeMap<HostId, u64>,
     /// Availability per site and period.
     pub availability: Vec<SiteAvailability>,
     /// Milliseconds from the end of the workload and the faults until every client's final requests were served.
@@ -371,6 +372,28 @@ pub struct RunOutcome {
     /// The number of times that each of the system's operator commands succeeded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub commands: BTreeMap<String, u64>,
+}
+
+/// Serializes counts by node with keys such as `n2`, in numerical order, for `#[serde(with = ...)]`.
+mod serde_node_names {
+    use schism_trace::HostId;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+    use std::collections::BTreeMap;
+
+    pub(super) fn serialize<S: Serializer>(counts: &BTreeMap<HostId, u64>, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(counts.iter().map(|(node, count)| (node.to_string(), count)))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<HostId, u64>, D::Error> {
+        let mut counts = BTreeMap::new();
+        for (name, count) in BTreeMap::<String, u64>::deserialize(deserializer)? {
+            let number = name.strip_prefix('n').and_then(|digits| digits.parse().ok());
+            let number = number.ok_or_else(|| D::Error::custom(format!("`{name}` is not the name of a node")))?;
+            counts.insert(HostId(number), count);
+        }
+        Ok(counts)
+    }
 }
 
 fn default_model() -> CheckName {

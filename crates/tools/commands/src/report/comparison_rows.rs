@@ -232,10 +232,9 @@ impl Table<'_> {
             self.add_row("  requests served by them", overlap_acks_cell);
         }
 
-        let trace = &self.runs[0].trace;
-        for node in trace.node_ids().map(|node| trace.name(node)) {
+        for node in self.runs[0].trace.node_ids() {
             self.add_row(&format!("requests served by {node}"), |run| {
-                Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
+                Cell::plain(run.outcome.acks_by_node.get(&node).copied().unwrap_or(0))
             });
         }
 

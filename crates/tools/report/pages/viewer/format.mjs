@@ -142,3 +142,6 @@ export const capitalizeSentence = (text) => (/^n\d/.test(text) ? text : text.cha
 export function formatList(items) {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
+
+/** Compares names so that `n2` precedes `n10`. */
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;

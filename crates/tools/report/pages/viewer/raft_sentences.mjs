@@ -4,7 +4,7 @@
 // "although" and is marked as a warning. Sections are those of Ongaro and Ousterhout, "In Search of an Understandable
 // Consensus Algorithm" (extended version, 2014).
 import { decodeNodeSet } from "#viewer/decode.mjs";
-import { formatCount, formatList, formatOperation } from "#viewer/format.mjs";
+import { compareNames, formatCount, formatList, formatOperation } from "#viewer/format.mjs";
 import { isSameEntry } from "#viewer/node_state.mjs";
 import {
   DROP_REASONS,
@@ -58,7 +58,7 @@ const formatIndexes = (first, last) => (first === last ? `index ${first}` : `ind
  */
 function formatRpcList(rpcs, describe, peerOf) {
   /** @param {string} text */
-  const peers = (text) => [...new Set(rpcs.filter((rpc) => describe(rpc) === text).map(peerOf))].sort();
+  const peers = (text) => [...new Set(rpcs.filter((rpc) => describe(rpc) === text).map(peerOf))].sort(compareNames);
   return formatList([...new Set(rpcs.map(describe))].map((text) => `${text} ${formatList(peers(text))}`));
 }
 
@@ -804,7 +804,7 @@ function describeTraffic({ step, self, name, has, after }) {
   const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {
     const peers = [
       ...new Set(dropped.filter(({ message }) => message.reason === reason).map(({ to }) => name(to))),
-    ].sort();
+    ].sort(compareNames);
     return routineClause(
       `The ${peers.length > 1 ? "messages" : "message"} to ${formatList(peers)} ${peers.length > 1 ? "are" : "is"} dropped: ${DROP_REASONS[reason]}`,
     );
