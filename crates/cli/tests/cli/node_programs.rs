@@ -197,3 +197,41 @@ print("end of input", file=sys.stderr, flush=True)
         assert!(!err.contains("end of input"), "{err}");
     }
 }
+
+#[test]
+fn run_reports_the_messages_between_servers_per_operation() {
+    // Each request causes one message to each of the two other nodes, and one exchange with a service.
+    const ECHO: &str = r#"
+from node import Node
+node = Node()
+
+@node.on("echo")
+def echo(message):
+    for peer in node.ids:
+        if peer != node.id:
+            node.send(peer, type="notice")
+    reply = lambda _: node.reply(message, type="echo_ok", echo=message["body"]["echo"])
+    node.call("lin-tso", reply, type="ts")
+
+@node.on("notice")
+def notice(message):
+    pass
+
+node.run()
+"#;
+    let dir = TestDir::new();
+    dir.write("nodes.toml", THREE_NODES);
+    dir.write("echo.py", ECHO);
+    dir.write("node.py", include_str!("../../../../examples/nodes/python/node.py"));
+    let run = |arguments| run_with_system(&dir, arguments, "nodes/echo:python3 echo.py", exit::OK);
+
+    assert_contains(&run("run nodes.toml"), "4.00 per operation between servers");
+
+    let outcome: serde_json::Value = serde_json::from_str(&run("run nodes.toml --format json")).unwrap();
+    let messages = &outcome["server_messages"];
+    assert_eq!(messages["per_operation"], 4.0, "{messages}");
+    assert!(
+        messages["operations"].as_u64() >= outcome["acked"].as_u64(),
+        "{outcome}"
+    );
+}

@@ -35,7 +35,8 @@ pub use systems::registry::{System, SystemDescriptor, SystemError, SystemKind};
 pub use systems::target_and_checker::{ModelCheckResult, ModelChecker, RunOptions, RunTarget};
 pub use verdict::inconclusive::{InconclusiveReason, UnmetRequirement};
 pub use verdict::outcome::{
-    CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
+    CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, ServerMessages, SiteAvailability,
+    WriteOutage,
 };
 pub use verdict::property_table::{PropertyStatus, PropertyTable};
 pub use verdict::second_leaders::{ConcurrentLeaders, WriteResponse};

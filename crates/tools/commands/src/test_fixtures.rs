@@ -52,6 +52,7 @@ pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
         nodes: 5,
         hosts: 7,
         counters: RunCounters::default(),
+        server_messages: None,
         fault_kinds: BTreeSet::new(),
         untested_faults: BTreeMap::new(),
         untested_features: BTreeMap::new(),

@@ -7,13 +7,13 @@ pub mod situations;
 pub(crate) mod write_outages;
 
 use crate::plan::RunPlan;
-use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
+use crate::verdict::outcome::{OperationCounts, RunCounters, ServerMessages, SiteAvailability};
 use litemap::LiteMap;
 use schism_checks::history::History;
 use schism_faults::schedule::{FaultKind, FaultSchedule};
 use schism_scenario::{RunSettings, ScriptedOp};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, HostSet, MessageId, MessageKind, Trace};
+use schism_trace::{Event, EventKind, HostId, HostSet, MessageId, MessageKind, Trace};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -70,6 +70,27 @@ fn count_fault(kind: &FaultKind, counters: &mut RunCounters) {
     if kind.is_one_way_partition() {
         counters.one_way_partitions += 1;
     }
+}
+
+/// Counts the messages between servers. Returns `None` if no operation was sent.
+pub(crate) fn count_server_messages(trace: &Trace, history: &History) -> Option<ServerMessages> {
+    let sent_operations = history.operations.iter().filter(|operation| operation.attempts > 0);
+    let operations = sent_operations.count() as u64;
+    if operations == 0 {
+        return None;
+    }
+
+    // The built-in services run on `HostId::WORLD`, which precedes the nodes.
+    let is_server = |host: HostId| host.index() <= trace.nodes;
+    let is_between_servers =
+        |event: &&Event| matches!(event.kind, EventKind::Send { to, .. } if is_server(event.host) && is_server(to));
+    let sent = trace.events.iter().filter(is_between_servers).count() as u64;
+
+    Some(ServerMessages {
+        sent,
+        operations,
+        per_operation: sent as f64 / operations as f64,
+    })
 }
 
 /// Detects reordered and duplicated messages.

@@ -5,7 +5,7 @@ use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
 use super::inconclusive::fault_classification::skipped_faults;
 use super::inconclusive::fault_status::{FaultResult, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, RunCounters, RunOutcome};
+use super::outcome::{CompletedRun, RunCounters, RunOutcome, ServerMessages};
 use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
@@ -13,8 +13,8 @@ use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
 use crate::metrics::{coverage_counts, write_outages};
 use crate::plan::RunPlan;
-use crate::systems::Cluster;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
+use crate::systems::{Cluster, Observability};
 use crate::{RunError, metrics};
 use schism_checks::history::{History, OperationStatus};
 use schism_checks::leader_tenures::LeaderOverlap;
@@ -521,6 +521,7 @@ impl CheckInput<'_> {
             // `HostId::WORLD` is not a real host.
             hosts: spec.topology.host_count() - 1,
             counters,
+            server_messages: self.count_server_messages(),
             fault_kinds,
             untested_faults: untested_kinds(faults),
             untested_features: self.clients.untested_features.clone(),
@@ -554,6 +555,14 @@ impl CheckInput<'_> {
         // A node that stops by itself also records a crash.
         counters.crashes = counters.crashes.saturating_sub(own_stops);
         counters
+    }
+
+    /// The traffic of other systems is not counted, because it may consist of TCP segments instead of messages.
+    fn count_server_messages(&self) -> Option<ServerMessages> {
+        if self.properties.observability != Observability::NodeProtocol {
+            return None;
+        }
+        metrics::count_server_messages(&self.output.trace, self.history)
     }
 
     /// Returns the exits that were intended or that a fault explains.

@@ -263,6 +263,17 @@ impl std::ops::AddAssign for RunCounters {
     }
 }
 
+/// The traffic between the servers of a run, as in Maelstrom's `servers` statistics.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct ServerMessages {
+    /// The messages that neither came from nor went to a client, including lost ones. Built-in services count as servers.
+    pub sent: u64,
+    /// The operations that clients sent, including their final requests. A retry is not another operation.
+    pub operations: u64,
+    /// `sent` divided by `operations`, which is Maelstrom's `msgs-per-op`.
+    pub per_operation: f64,
+}
+
 /// The verdict and metrics of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunOutcome {
@@ -355,6 +366,9 @@ pub struct RunOutcome {
     pub hosts: usize,
     /// Message and fault counts.
     pub counters: RunCounters,
+    /// Set only for programs that use the node protocol or Maelstrom's, and only if an operation was sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_messages: Option<ServerMessages>,
     /// The kinds of fault in the schedule.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_kinds: BTreeSet<FaultKindId>,

@@ -11,7 +11,7 @@ use schism_report::failure::{summarize_exit, write_failure, write_metric, write_
 use schism_report::terminal_style::{Highlight, pluralize};
 use schism_report::text::TextBuilder;
 use schism_report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
-use schism_run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, WriteOutage};
+use schism_run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, ServerMessages, WriteOutage};
 use schism_search::sweep::group_by_reason;
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
@@ -75,7 +75,9 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     if has_roles(run) {
         write_metric(text, "leaders", describe_leaders(run));
     }
-    write_rows(text, "messages", format_message_counters(&outcome.counters));
+    let all_messages = format_message_counters(&outcome.counters);
+    let server_messages = outcome.server_messages.map(describe_server_messages);
+    write_rows(text, "messages", all_messages.into_iter().chain(server_messages));
     write_rows(text, "faults", format_fault_counters(&outcome.counters));
     write_rows(
         text,
@@ -84,6 +86,16 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     );
 
     write_coverage(outcome, text);
+}
+
+fn describe_server_messages(messages: ServerMessages) -> String {
+    let ServerMessages {
+        sent,
+        operations,
+        per_operation,
+    } = messages;
+    let operations = pluralize(operations, "operation");
+    format!("{per_operation:.2} per operation between servers ({sent} for {operations})")
 }
 
 /// Appends a row for each value. Only the first has the name.
