@@ -332,7 +332,7 @@ test("a configuration round-trips through a share link", async () => {
     [
       toEngineConfig({
         ...defaultConfig(),
-        sites: [{ name: "a, b", nodes: 1, clients: 2 }],
+        sites: [{ name: "a, b", nodes: 1, clients: 2, witness: false }],
         seed: "18446744073709551615",
       }),
       ["quorum", "lease"],

@@ -130,7 +130,8 @@ test("only delivered heartbeats without effect are collapsed", () => {
 
 test("leader overlaps match the command's output", () => {
   const total = dual.overlaps.reduce((sum, { from, until }) => sum + until - from, 0);
-  assert.ok(Math.abs(total / 1000 - dual.outcome.leader_overlap_s) < 0.01);
+  const [, outcome] = readJsonLines("split-brain");
+  assert.ok(Math.abs(total / 1000 - outcome.leader_overlap_s) < 0.01);
   const nodesOf = (/** @type {{ nodes: number[] }[]} */ spans) => spans.map(({ nodes }) => nodes);
   assert.deepEqual([raft.overlaps, raft.splitBrains].map(nodesOf), [[[1, 5]], []]);
   assert.deepEqual([dual.overlaps, dual.splitBrains].map(nodesOf), [[[1, 3]], [[1, 3]]]);

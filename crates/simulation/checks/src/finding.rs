@@ -121,7 +121,8 @@ impl Finding for RewordedFinding {
 /// The serialized form of a finding.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{explanation}")]
-struct FindingText {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct FindingText {
     explanation: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     symptom: String,

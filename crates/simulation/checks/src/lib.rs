@@ -24,6 +24,8 @@ mod rules;
 pub mod split_brain;
 #[cfg(test)]
 mod test_steps;
+#[cfg(test)]
+mod typescript;
 mod verdict;
 
 pub use finding::{AnyFinding, Finding, OperationNames, Seconds};
@@ -39,6 +41,7 @@ use std::fmt;
 
 /// A violation of a checked property, with its evidence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Violation {
     /// The check that detected the violation.
     pub check: CheckName,
@@ -81,30 +84,37 @@ impl Violation {
 
 /// Evidence for a violation, sufficient to verify it manually. `Display` gives its explanation.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Certificate {
     /// The facts of the violation. Serialized as `explanation` and `symptom`.
     #[serde(flatten)]
+    #[cfg_attr(test, ts(skip))]
     pub finding: AnyFinding,
     /// The IDs of the operations involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<u32>,
     /// The nodes involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub nodes: Vec<HostId>,
     /// The terms or epochs in which the nodes acted, in the order of `nodes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub terms: Vec<u64>,
     /// The messages involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub messages: Vec<MessageId>,
     /// The start of the violation, if it spans an interval. The interval ends at `at`.
     #[serde(rename = "since_ns", default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub since: Option<ScenarioTime>,
     /// The time at which the violation became certain.
     #[serde(rename = "at_ns", default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub at: Option<ScenarioTime>,
     /// The event that broke the rule, if there is a single one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub event: Option<EventId>,
     /// Whether the violation is only latent. A latent violation did not occur, but would have if a node had lost power
     /// at that time.
@@ -167,6 +177,7 @@ fn latest_members(trace: &Trace, instant: ScenarioTime) -> Option<HostSet> {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum CheckName {
     /// The history is linearizable.
     Linearizability,

@@ -80,6 +80,7 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
 
 /// The static metadata of a kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct FaultDescriptor {
     /// The name in scenario files, which is also the module name.
     pub name: &'static str,
@@ -109,6 +110,7 @@ impl FaultDescriptor {
 
 /// The description of one field of a kind of fault, for the documentation and for error messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct FieldDescriptor {
     /// The name in scenario files.
     pub name: &'static str,
@@ -145,6 +147,7 @@ impl FieldDescriptor {
 /// The category of a fault, by the component that it affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum FaultFamily {
     /// Links drop all messages.
     Partition,
@@ -186,6 +189,7 @@ pub enum FaultTiming {
 /// The conditions under which the nemesis may choose a kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(tag = "nemesis", content = "reason", rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum NemesisPolicy {
     /// Enabled unless the scenario lists other kinds.
     ByDefault,
@@ -198,6 +202,7 @@ pub enum NemesisPolicy {
 /// The impact of a fault on its nodes. The nemesis keeps a majority of nodes available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum NodeImpact {
     /// The nodes can serve requests if they are reachable.
     Available,

@@ -42,3 +42,5 @@ pub mod target_remapping;
 pub mod timeline;
 pub mod topology;
 pub mod trigger;
+#[cfg(test)]
+mod typescript;

@@ -22,6 +22,7 @@ pub struct FaultSchedule {
 
 /// A scheduled fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Fault {
     /// The start time, in simulated milliseconds. For a triggered fault, the earliest start time.
     pub at_ms: u64,
@@ -30,9 +31,11 @@ pub struct Fault {
     pub for_ms: Option<u64>,
     /// The trigger, if the fault waits for an event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(skip))]
     pub when: Option<Trigger>,
     /// The kind of fault and its parameters.
     #[serde(flatten)]
+    #[cfg_attr(test, ts(skip))]
     pub kind: FaultKind,
     /// The source of the fault, which has no effect on the simulation.
     #[serde(default, skip_serializing_if = "Origin::is_listed")]
@@ -42,6 +45,7 @@ pub struct Fault {
 /// The source of a fault. It determines whether a run must exercise the fault in order to pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Origin {
     /// A scenario or a scripted test names the fault.
     #[default]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct DisplayNames {
     /// Client names, indexed across all sites.
     pub clients: Vec<String>,

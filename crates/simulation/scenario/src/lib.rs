@@ -34,6 +34,8 @@ pub mod shrink;
 pub mod size_limits;
 mod spec;
 pub mod system_names;
+#[cfg(test)]
+mod typescript;
 mod workload;
 
 pub use built_in::{built_in_scenarios, built_in_sources, find_built_in, load, load_input, load_recording, stores};

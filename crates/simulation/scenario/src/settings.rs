@@ -125,6 +125,7 @@ pub enum BootstrapPolicy {
 /// A data centre, with its nodes and clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct SiteConfig {
     /// The site name, which faults can use as a target.
     pub name: String,

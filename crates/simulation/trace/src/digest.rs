@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// A 128-bit digest, displayed as 32 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(type = "string"))]
 pub struct Digest(pub u128);
 
 impl fmt::Display for Digest {

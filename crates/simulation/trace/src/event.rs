@@ -9,6 +9,7 @@ use std::time::Duration;
 
 /// A message identifier: the sender and a per-sender counter that persists across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct MessageId {
     /// The sender.
     pub host: HostId,
@@ -117,6 +118,7 @@ impl MessageKind {
 /// The reason why a message was not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum DropReason {
     /// Random message loss.
     Loss,
@@ -148,6 +150,7 @@ impl fmt::Display for LogPosition {
 /// The role that a node believes it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Role {
     /// The node accepts and acknowledges operations on its own authority.
     Leader,
@@ -231,6 +234,7 @@ impl Event {
 
 /// An event identifier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EventId {
     /// The host on which the event occurred.
     pub host: HostId,

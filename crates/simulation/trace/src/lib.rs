@@ -17,6 +17,8 @@ pub mod postcard_encoding;
 pub mod rng;
 mod state_descriptions;
 pub mod time;
+#[cfg(test)]
+mod typescript;
 
 pub use attempt_id::AttemptId;
 pub use event::{
@@ -44,6 +46,7 @@ pub const RECORDS_PER_LEASE: u32 = 8;
 /// The index of a host in the topology. Index 0 is the simulator, followed by the nodes and then the client hosts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct HostId(pub u16);
 
 #[doc(hidden)]

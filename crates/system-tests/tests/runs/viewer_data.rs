@@ -126,7 +126,12 @@ fn all_history_operations_are_embedded() {
             embedded("by"),
             recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0)))
         );
-        assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
+
+        let outcome = serde_json::to_value(&run.outcome).unwrap();
+        for (field, value) in system["outcome"].as_object().unwrap() {
+            assert_eq!(*value, outcome[field], "{field}");
+        }
+        assert_eq!(system["outcome"]["digest"], outcome["digest"]);
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 /// A table of text cells that is shown to students as evidence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EvidenceTable {
     /// The title, which names the data and its source.
     pub title: String,

@@ -60,3 +60,5 @@ pub mod split_brain;
 pub mod tcp_or_udp;
 pub mod tcp_states;
 pub mod tls_handshake_storm;
+#[cfg(test)]
+mod typescript;

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 /// A diagram of sites and their nodes. It shows only the links from the first site to each of the others.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkDiagram {
     /// The caption.
     pub title: String,
@@ -13,6 +14,7 @@ pub struct NetworkDiagram {
 
 /// A site in a [`NetworkDiagram`].
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct DiagramSite {
     /// The name of the site.
     pub name: &'static str,

@@ -59,6 +59,7 @@ impl Measurement {
 
 /// A prediction paired with its measurement.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct CheckedClaim {
     /// The name of the quantity.
     pub name: String,

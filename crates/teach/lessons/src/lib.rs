@@ -16,3 +16,5 @@ pub mod cli;
 pub mod lessons;
 pub mod playground;
 pub mod report;
+#[cfg(test)]
+mod typescript;

@@ -6,14 +6,15 @@ import { createElement } from "#viewer/elements.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 import { toCaseHash } from "./lesson_url.mjs";
 
-/** @import { CaseProgress, CaseStudyView, InquiryView } from "./types/engine.d.ts" */
+/** @import { CaseResponse, InquiryView } from "#json" */
+/** @import { CaseProgress } from "./types/engine.d.ts" */
 /** @import { AdvanceCase, Decision } from "./types/page.d.ts" */
 
 /**
  * Renders a case at its current progress. `advance(progress, focusId)` loads and renders the next step.
  * @param {HTMLElement} main
  * @param {CaseProgress} progress
- * @param {CaseStudyView} caseData
+ * @param {CaseResponse} caseData
  * @param {AdvanceCase} advance
  */
 export function renderCase(main, progress, caseData, advance) {
@@ -133,7 +134,7 @@ function renderInquiry(
   return item;
 }
 
-/** @param {CaseStudyView["requests"]} requests */
+/** @param {CaseResponse["requests"]} requests */
 function renderRequestSection({ spans, until_us }) {
   return createElement(
     "section",

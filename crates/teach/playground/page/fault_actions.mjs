@@ -4,7 +4,8 @@ import { faultKindName, faultsOf, faultTemplates, stoppingKinds, withFault, with
 
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { FaultCatalogueEntry, FaultFields, PlannedFault } from "./types/engine.d.ts" */
+/** @import { FaultCatalogueEntry } from "#json" */
+/** @import { FaultFields, ScheduledFault } from "./types/engine.d.ts" */
 /** @import { EditAction, RunConfig } from "./types/page.d.ts" */
 
 const LEADER = "@leader";
@@ -19,7 +20,7 @@ const LEADER = "@leader";
 export function activeFaultsOn(config, run, { node, link }, ms) {
   const names = link?.map(run.name).sort().join(" ");
   /**
-   * @param {PlannedFault} fault
+   * @param {ScheduledFault} fault
    * @param {number} index
    */
   const affects = (fault, index) =>
@@ -28,7 +29,7 @@ export function activeFaultsOn(config, run, { node, link }, ms) {
       : // The run records the node to which a role such as `@leader` resolved.
         (fault.nodes ?? []).includes(run.name(node)) ||
         (fault.target?.startsWith("@") && run.faults[index]?.host === node);
-  /** @param {PlannedFault} fault */
+  /** @param {ScheduledFault} fault */
   const isActive = ({ at_ms, for_ms }) => at_ms < ms && ms < at_ms + (for_ms ?? Infinity);
   return faultsOf(config).flatMap((fault, index) =>
     isActive(fault) && affects(fault, index) ? [{ fault, index }] : [],
@@ -47,7 +48,7 @@ export function activeFaultsOn(config, run, { node, link }, ms) {
  */
 export function availableActions(config, run, target, ms, kinds) {
   const stoppingKindNames = stoppingKinds(kinds);
-  /** @param {PlannedFault} fault */
+  /** @param {ScheduledFault} fault */
   const isStop = ({ fault }) => stoppingKindNames.has(fault);
   const active = activeFaultsOn(config, run, target, ms);
   /** @type {EditAction[]} */

@@ -5,12 +5,12 @@ import { createElement } from "#viewer/elements.mjs";
 import { activeFaultsAt, faultKindName, sitesWithNodeNames } from "./run_config.mjs";
 
 /** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { PlannedFault } from "./types/engine.d.ts" */
+/** @import { ScheduledFault } from "./types/engine.d.ts" */
 /** @import { RunConfig } from "./types/page.d.ts" */
 
 /**
  * Returns the one label of a fault on links. A label on each link would hide the others.
- * @param {PlannedFault} fault
+ * @param {ScheduledFault} fault
  */
 function labelOf(fault) {
   const count = fault.links.length;

@@ -20,9 +20,9 @@ import {
   toLessonHash,
 } from "./lesson_url.mjs";
 
+/** @import { CaseSummary, LessonList, LessonRequest, LessonResponse, LessonSummary } from "#json" */
 /** @import { Slide } from "#slides/types.d.ts" */
-/** @import { CaseProgress, CaseSummary, Engine, LessonList, LessonParams } from "./types/engine.d.ts" */
-/** @import { LessonPrompt, LessonSummary } from "./types/engine.d.ts" */
+/** @import { CaseProgress, Engine } from "./types/engine.d.ts" */
 
 /** @type {Engine} */
 let engine;
@@ -189,8 +189,8 @@ const caseItem = ({ name, title, minutes }) =>
   );
 
 /**
- * @param {LessonParams} params
- * @param {LessonPrompt} lesson
+ * @param {LessonRequest} params
+ * @param {LessonResponse} lesson
  * @param {Slide[]} slides The introduction.
  */
 function renderLesson(params, lesson, slides) {
@@ -229,7 +229,7 @@ function renderRestartButton(progress) {
 
 /**
  * Renders the student ID form. An ID determines the seed and enables the answer file.
- * @param {LessonParams} params
+ * @param {LessonRequest} params
  */
 function renderStudentForm(params) {
   const field = createElement("input", {

@@ -2,7 +2,7 @@
 import { ClusterView } from "#viewer/cluster_view.mjs";
 
 /** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { NetworkDiagram } from "./types/engine.d.ts" */
+/** @import { NetworkDiagram } from "#json" */
 
 /**
  * Returns the element that shows a lesson's diagram.

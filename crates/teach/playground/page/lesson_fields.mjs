@@ -3,7 +3,7 @@ import { createElement } from "#viewer/elements.mjs";
 import { CHOICE_LETTERS } from "./lesson_text.mjs";
 import { sliderToValue, valueToSlider } from "./lesson_url.mjs";
 
-/** @import { OpenQuestion } from "./types/engine.d.ts" */
+/** @import { OpenQuestion } from "#json" */
 
 /**
  * Creates the field of the question at index `at`, with an earlier `answer`. `read` returns null while it is empty.

@@ -6,9 +6,9 @@ import { createField } from "./lesson_fields.mjs";
 import { createPictures, renderSlideText } from "./lesson_slides.mjs";
 import { renderParagraphs } from "./lesson_text.mjs";
 
+/** @import { LessonResponse, NetworkDiagram } from "#json" */
 /** @import { Slide } from "#slides/types.d.ts" */
 /** @import { LessonProgress } from "./lesson_progress.mjs" */
-/** @import { LessonPrompt, NetworkDiagram } from "./types/engine.d.ts" */
 /** @typedef {{ submit: (answers: string[]) => Promise<void>, stop: () => void }} Grader */
 
 /** The length above which a paragraph of the background is divided between steps. */
@@ -16,7 +16,7 @@ const MAX_STEP_WORDS = 55;
 
 /**
  * Renders the form at the step that `progress` has reached. Its last step passes the answers to `grader`.
- * @param {LessonPrompt} lesson
+ * @param {LessonResponse} lesson
  * @param {Slide[]} slides
  * @param {LessonProgress} progress
  * @param {Grader} grader
@@ -156,7 +156,7 @@ async function submitAnswers(parts, answers, grader) {
 
 /**
  * Renders what a student may need to look up during a question.
- * @param {LessonPrompt} lesson
+ * @param {LessonResponse} lesson
  * @param {Slide[]} slides
  */
 function renderReminder({ background, evidence }, slides) {
@@ -169,7 +169,7 @@ function renderReminder({ background, evidence }, slides) {
   return buildElement("div", {}, buildElement("p", { class: "faint" }, note), details);
 }
 
-/** @param {LessonPrompt} lesson */
+/** @param {LessonResponse} lesson */
 function renderEvidence({ evidence, diagrams }) {
   return buildElement(
     "section",

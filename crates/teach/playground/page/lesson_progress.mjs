@@ -1,6 +1,6 @@
 // A student's place and answers in a lesson, which the browser keeps across reloads.
 
-/** @import { LessonPrompt } from "./types/engine.d.ts" */
+/** @import { LessonResponse } from "#json" */
 /** @typedef {{ step: number, answers: (string | null)[], isAnswered: boolean }} ProgressState */
 
 /** @type {ProgressState} */
@@ -11,7 +11,7 @@ export class LessonProgress {
   #key;
   state = START;
 
-  /** @param {LessonPrompt} lesson */
+  /** @param {LessonResponse} lesson */
   constructor({ name, version, seed }) {
     // The seed identifies the student, and determines the letters of the choices.
     this.#key = `schism lesson ${name} ${version} ${seed}`;

@@ -6,12 +6,12 @@ import { buildElement, createElement } from "#viewer/elements.mjs";
 import { renderAnsweredSlides } from "./lesson_slides.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 
-/** @import { GradedAnswer, LessonPrompt, LessonReview, OpenQuestion } from "./types/engine.d.ts" */
+/** @import { AnswerResponse, GradedAnswer, LessonResponse, OpenQuestion } from "#json" */
 
 /**
  * Renders the results of a lesson.
- * @param {LessonPrompt} lesson
- * @param {LessonReview} review
+ * @param {LessonResponse} lesson
+ * @param {AnswerResponse} review
  */
 export async function renderResults({ questions }, review) {
   const slides = await decodeSlides(review.presentation);
@@ -42,7 +42,7 @@ export async function renderResults({ questions }, review) {
 
 /**
  * Renders a download link for the submission, which is identical to the file that the `lesson` command writes.
- * @param {LessonReview} review
+ * @param {AnswerResponse} review
  */
 function renderSubmission({ file }) {
   if (!file) return buildElement("p", { class: "faint" }, "Without a student ID, there is nothing to hand in.");
@@ -56,7 +56,7 @@ function renderSubmission({ file }) {
   );
 }
 
-/** @param {LessonReview} review */
+/** @param {AnswerResponse} review */
 function renderMeasurements({ asked_about, grades, claims, variants }) {
   const predictions = asked_about.flatMap((about, at) =>
     about ? [{ claim: about[0], variant: about[1], value: Number(grades[at].answer) }] : [],
@@ -65,7 +65,7 @@ function renderMeasurements({ asked_about, grades, claims, variants }) {
   return buildElement("details", { id: "claims" }, summary, renderClaims(claims, variants, predictions));
 }
 
-/** @param {LessonReview} review */
+/** @param {AnswerResponse} review */
 function renderVariants(review) {
   const charts = review.variants.map(({ name, description, evidence }) =>
     buildElement(
@@ -83,7 +83,7 @@ function renderVariants(review) {
   ];
 }
 
-/** @param {LessonReview} review */
+/** @param {AnswerResponse} review */
 function renderCommand({ command, seed, target, digest }) {
   return buildElement(
     "p",
@@ -98,7 +98,7 @@ function renderCommand({ command, seed, target, digest }) {
 
 /**
  * Renders the request chart of one variant at a time, with a menu to select the variant.
- * @param {LessonReview} review
+ * @param {AnswerResponse} review
  */
 function renderVariantRequests({ variants, until_us }) {
   const container = createElement("div", {});

@@ -1,6 +1,7 @@
 // Parses and builds the URL fragments of lessons and cases, and converts slider positions. Does not touch the DOM.
 
-/** @import { CaseProgress, LessonParams } from "./types/engine.d.ts" */
+/** @import { LessonRequest } from "#json" */
+/** @import { CaseProgress } from "./types/engine.d.ts" */
 
 /**
  * Returns whether a URL fragment refers to the lesson list, a lesson or a case.
@@ -19,7 +20,7 @@ export function parseLessonHash(hash) {
 
 /**
  * Returns the URL fragment of a lesson.
- * @param {LessonParams} params
+ * @param {LessonRequest} params
  */
 export const toLessonHash = ({ lesson, student }) =>
   `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
@@ -51,11 +52,11 @@ export function toCaseHash({ case: name, seed, requested_evidence: inquiries, ca
 /**
  * Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed.
  * @template {"lesson" | "answer"} Kind
- * @param {LessonParams} params
+ * @param {LessonRequest} params
  * @param {Kind} kind
  */
 export function buildLessonRequest({ lesson, student, seed }, kind) {
-  /** @type {{ request: Kind } & LessonParams} */
+  /** @type {{ request: Kind } & LessonRequest} */
   const request = { request: kind, lesson };
   if (student) request.student = student;
   else if (seed) request.seed = seed;

@@ -39,7 +39,8 @@ import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
-/** @import { Catalogue, FaultFields, RunResponse } from "./types/engine.d.ts" */
+/** @import { CatalogueResponse, RunResponse } from "#json" */
+/** @import { FaultFields } from "./types/engine.d.ts" */
 /** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
 /** @import { RecordedRun, RunPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
 
@@ -47,7 +48,7 @@ const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.
 
 const isNative = document.documentElement.dataset.engine === "native";
 const engine = isNative ? engines.createNativeEngine(toggleCompileNotice) : engines.createWasmEngine();
-/** @type {Catalogue} */
+/** @type {CatalogueResponse} */
 let catalogue;
 /**
  * The fault templates of each menu, keyed by the menu's element ID.
@@ -626,10 +627,9 @@ async function updateUrl() {
 async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes, duration_ms }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
-  const plan = toml
-    ? await engine.request({ request: "plan", config: { toml, seed } })
-    : (known ?? catalogue.scenarios[0]);
-  if (plan.kind === "refused") throw new Error(plan.message);
+  const response = toml ? await engine.request({ request: "plan", config: { toml, seed } }) : null;
+  if (response?.kind === "refused") throw new Error(response.message);
+  const plan = response ?? known ?? catalogue.scenarios[0];
   const config = createConfig(plan, seed, toml);
   if (systems?.length) config.systems = systems;
   if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];

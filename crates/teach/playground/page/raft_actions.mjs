@@ -15,7 +15,8 @@ import {
 
 /** @import { NodeState, Run } from "#viewer/types/model.d.ts" */
 /** @import { RaftTarget, Rpc, Step } from "#viewer/types/raft.d.ts" */
-/** @import { FaultCatalogueEntry, PlannedFault } from "./types/engine.d.ts" */
+/** @import { FaultCatalogueEntry } from "#json" */
+/** @import { ScheduledFault } from "./types/engine.d.ts" */
 /** @import { ConfigEdit, RaftAction, RunConfig } from "./types/page.d.ts" */
 
 const EXPLORE_SCENARIO = "raft-basics";
@@ -90,7 +91,7 @@ function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
  * @param {number} ms
  */
 function partitionsAt(config, ms) {
-  /** @param {PlannedFault} fault */
+  /** @param {ScheduledFault} fault */
   const isActive = ({ fault, at_ms, for_ms }) =>
     fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
   return faultsOf(config)

@@ -1,7 +1,8 @@
 // The playground's run configuration: plain data, and pure functions that edit it. Does not touch the DOM.
 
-/** @import { AddedWrite, EngineConfig, FaultCatalogueEntry, FaultFields } from "./types/engine.d.ts" */
-/** @import { Plan, PlannedFault, Purchase, RunRequest, SiteConfig } from "./types/engine.d.ts" */
+/** @import { AddedWrite, FaultCatalogueEntry, PlannedFault } from "#json" */
+/** @import { PlanResponse, PlaygroundRunConfig, Purchase, SiteConfig } from "#json" */
+/** @import { FaultFields, RunRequest, ScheduledFault } from "./types/engine.d.ts" */
 /** @import { FaultTemplate, RunConfig } from "./types/page.d.ts" */
 
 /**
@@ -47,20 +48,20 @@ export const stoppingKinds = (kinds) =>
 
 /**
  * Returns the kind of a fault in words.
- * @param {PlannedFault} fault
+ * @param {ScheduledFault} fault
  */
 export const faultKindName = ({ fault }) => fault.replaceAll("_", " ");
 
 /**
  * Returns a fault without the fields that the engine derived, in the form that the engine accepts.
- * @param {PlannedFault} planned
- * @returns {PlannedFault}
+ * @param {ScheduledFault} planned
+ * @returns {ScheduledFault}
  */
 export const withoutDerivedFields = ({ description, links, blocked_links, nodes, origin, ...fault }) => fault;
 
 /**
  * Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited.
- * @param {Plan} plan
+ * @param {PlanResponse} plan
  * @param {string} seed
  * @param {string} [toml]
  * @returns {RunConfig}
@@ -132,19 +133,19 @@ export const isEdited = (config) =>
   [config.sites, config.faults, config.purchases, config.writes, config.duration_ms].some((edit) => edit !== null);
 
 /**
- * @param {PlannedFault} a
- * @param {PlannedFault} b
+ * @param {ScheduledFault} a
+ * @param {ScheduledFault} b
  */
 const byStartTime = (a, b) => a.at_ms - b.at_ms;
-/** @param {PlannedFault} planned */
+/** @param {ScheduledFault} planned */
 const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
 /**
- * @param {PlannedFault} a
- * @param {PlannedFault} b
+ * @param {ScheduledFault} a
+ * @param {ScheduledFault} b
  * @param {Set<string>} stoppingKindNames
  */
 const hasSameEffect = (a, b, stoppingKindNames) => {
-  /** @param {PlannedFault} fault */
+  /** @param {ScheduledFault} fault */
   const effectKey = (fault) => {
     const { at_ms, for_ms, ...fields } = withoutDerivedFields(fault);
     return JSON.stringify(Object.entries(fields).sort());
@@ -161,7 +162,7 @@ const isRole = (target) => target?.startsWith("@") ?? false;
 /**
  * Returns an existing fault that has the same effect as `fault` and overlaps it in time, if there is one.
  * @param {RunConfig} config
- * @param {PlannedFault} fault
+ * @param {ScheduledFault} fault
  * @param {Set<string>} stoppingKindNames
  */
 function findOverlappingFault(config, fault, stoppingKindNames) {
@@ -175,7 +176,7 @@ function findOverlappingFault(config, fault, stoppingKindNames) {
  * Returns the configuration with `fault` added. `stoppingKindNames` is the result of `stoppingKinds`.
  *
  * @param {RunConfig} config
- * @param {PlannedFault} fault
+ * @param {ScheduledFault} fault
  * @param {Set<string>} stoppingKindNames
  * @throws {Error} If the fault starts before the fork point, or overlaps a fault with the same effect.
  */
@@ -236,8 +237,8 @@ export function withLaterEnd(config) {
   const endMs = durationOf(config);
   const extraMs = config.plan.duration_ms;
   /**
-   * @param {PlannedFault} fault
-   * @returns {PlannedFault}
+   * @param {ScheduledFault} fault
+   * @returns {ScheduledFault}
    */
   const extend = (fault) =>
     endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault;
@@ -247,7 +248,7 @@ export function withLaterEnd(config) {
 /**
  * Returns whether a fault starts before the fork point and therefore cannot be removed.
  * @param {RunConfig} config
- * @param {PlannedFault} fault
+ * @param {ScheduledFault} fault
  */
 export const isBeforeFork = (config, fault) => Boolean(config.fork && fault.at_ms < config.fork.at_ms);
 
@@ -307,7 +308,7 @@ export function withSite(config, index, change) {
  * @param {RunConfig} config
  */
 export function toEngineConfig(config) {
-  /** @type {EngineConfig} */
+  /** @type {PlaygroundRunConfig} */
   const result = { seed: config.seed };
   if (config.toml) result.toml = config.toml;
   else result.scenario = config.plan.scenario;
@@ -348,9 +349,9 @@ export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?
  * @param {number} at_ms
  */
 export function activeFaultsAt(config, at_ms) {
-  /** @type {Map<string, PlannedFault>} */
+  /** @type {Map<string, ScheduledFault>} */
   const links = new Map();
-  /** @type {Map<string, PlannedFault>} */
+  /** @type {Map<string, ScheduledFault>} */
   const nodes = new Map();
   const active = faultsOf(config).filter((fault) => fault.at_ms <= at_ms && at_ms < endOf(fault));
   for (const fault of active) {

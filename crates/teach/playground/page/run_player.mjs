@@ -13,11 +13,10 @@ import { View } from "#viewer/view.mjs";
 import { Headline } from "./headline.mjs";
 import { findMoments } from "./story_moments.mjs";
 
-/** @import { PageData } from "#viewer/types/data.d.ts" */
+/** @import { PageData, RunResponse } from "#json" */
 /** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { RunResponse } from "./types/engine.d.ts" */
 /** @import { PlaygroundElements, RunPlayer, RunPlayerOptions } from "./types/page.d.ts" */
 
 export { isMotionAllowed };

@@ -8,7 +8,7 @@
 // run was extended.
 import { isLessonHash } from "./lesson_url.mjs";
 
-/** @import { EngineConfig } from "./types/engine.d.ts" */
+/** @import { PlaygroundRunConfig } from "#json" */
 /** @import { ShareLink } from "./types/page.d.ts" */
 
 /** @param {Uint8Array<ArrayBuffer>} bytes */
@@ -36,7 +36,7 @@ const decompress = async (text) =>
 
 /**
  * Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms.
- * @param {EngineConfig} config
+ * @param {PlaygroundRunConfig} config
  * @param {string[]} systems
  * @param {number | null} [t]
  */

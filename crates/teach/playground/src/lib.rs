@@ -31,5 +31,7 @@ pub mod engine;
 pub mod game;
 #[cfg(feature = "cli")]
 pub mod http_server;
+#[cfg(all(test, feature = "cli"))]
+mod typescript;
 #[cfg(feature = "cli")]
 mod voting;

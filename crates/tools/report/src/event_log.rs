@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The kind of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum LogKind {
     /// The start or end of a fault.
     Fault,
@@ -32,13 +33,16 @@ pub enum LogKind {
 
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct LogEntry {
     /// The time, which is zero throughout the warm-up.
     #[serde(rename = "t_ns")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub time: ScenarioTime,
     /// The kind of entry.
     pub kind: LogKind,
     /// The host that the entry concerns, or `None` if it concerns all.
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub host: Option<HostId>,
     /// The host or client that the entry comes from, or `warm-up`, `fault` or `violation`.
     pub source: String,

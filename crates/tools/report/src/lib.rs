@@ -36,6 +36,8 @@ pub mod slides;
 pub mod terminal_style;
 pub mod text;
 pub mod text_table;
+#[cfg(test)]
+mod typescript;
 pub mod violation_text;
 
 pub use program_name::command_name;

@@ -9,6 +9,7 @@ use std::borrow::Borrow;
 
 /// The requests of one run and their spans, encoded for the HTML viewer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct RequestSpanTable {
     /// The distinct span categories and labels.
     span_kinds: Vec<(SpanKind, String)>,

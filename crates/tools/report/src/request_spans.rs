@@ -12,6 +12,7 @@ use std::time::Duration;
 )]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum SpanKind {
     /// Propagation delay between two hosts.
     Distance,

@@ -46,6 +46,7 @@ use std::fmt;
 
 /// An entry in the playground's context menu and the fault that it creates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(optional_fields))]
 pub struct PlaygroundMenuItem {
     /// The clicked element: `link` or `node`.
     pub on: &'static str,
@@ -53,6 +54,7 @@ pub struct PlaygroundMenuItem {
     pub label: &'static str,
     /// The fault to inject. In a node's menu, [`PlaygroundMenuItem::A`] is a placeholder for the node. In a link's
     /// menu, [`PlaygroundMenuItem::A`] and [`PlaygroundMenuItem::B`] are placeholders for the two ends.
+    #[cfg_attr(test, ts(as = "crate::typescript::FaultKindFields"))]
     pub fault: FaultKind,
     /// See [`FaultKind::default_duration_ms`].
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -84,6 +86,7 @@ impl PlaygroundMenuItem {
 
 /// The catalogue entry for one kind of fault, used by forms and documentation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct FaultCatalogueEntry {
     /// The static metadata of the kind.
     #[serde(flatten)]

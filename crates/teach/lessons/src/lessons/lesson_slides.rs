@@ -12,9 +12,11 @@ use toml::Spanned;
 
 /// The slides that agree with a lesson's runs.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct LessonPresentation {
     /// The slides and their runs. A lesson without slides has neither.
     #[serde(flatten)]
+    #[cfg_attr(test, ts(skip))]
     pub presentation: Presentation,
     /// A sentence about each slide that is left out.
     pub notices: Vec<String>,

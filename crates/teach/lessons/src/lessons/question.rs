@@ -102,6 +102,7 @@ pub struct SuccessCriterion {
 
 /// The result of grading one answer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct GradedAnswer {
     /// The student's answer.
     pub answer: String,

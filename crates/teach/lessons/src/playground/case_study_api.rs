@@ -4,12 +4,33 @@
 //! so the repeated steps give the same results.
 
 use super::error::RequestError;
-use super::lesson_api::{DEFAULT_SEED, build_response};
+use super::lesson_api::{DEFAULT_SEED, RunIdentity};
 use crate::lessons::case_study::find_case;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use schism_playground::engine::JsonSeed;
+use schism_report::json_lines::to_json_line;
 use schism_report::request_span_encoding::RequestSpanTable;
-use serde_json::json;
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct CaseResponse<'a> {
+    #[serde(flatten)]
+    view: CaseStudyView<'a>,
+    #[serde(flatten)]
+    identity: RunIdentity,
+    /// Set once the student has asked for traces.
+    requests: Option<TracedRequests>,
+    command: String,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+struct TracedRequests {
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    spans: RequestSpanTable,
+    until_us: u64,
+}
 
 /// Returns the state of a case study after `steps`, as JSON.
 ///
@@ -36,10 +57,15 @@ pub(super) fn case_study_state(
         view.choose_fix(fix)?;
     }
 
-    let until_us = (view.run.simulated_s * 1e6) as u64;
-    let requests = view
-        .shows_traces
-        .then(|| json!({"spans": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
-    let extra_fields = json!({"requests": requests, "command": steps.to_command(name, seed)});
-    Ok(build_response("case", seed, view, extra_fields))
+    let requests = view.shows_traces.then(|| TracedRequests {
+        spans: RequestSpanTable::from_requests(&view.run.timelines),
+        until_us: (view.run.simulated_s * 1e6) as u64,
+    });
+    let response = CaseResponse {
+        view,
+        identity: RunIdentity::new(seed),
+        requests,
+        command: steps.to_command(name, seed),
+    };
+    Ok(to_json_line("case", response))
 }

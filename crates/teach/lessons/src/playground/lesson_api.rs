@@ -3,7 +3,8 @@
 //! Until the student has answered, responses reveal neither the lesson's claims nor the correct choices.
 
 use super::error::RequestError;
-use crate::lessons::case_study::{CaseStudy, all_cases};
+use crate::lessons::case_study::all_cases;
+use crate::lessons::lesson_slides::LessonPresentation;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
@@ -12,16 +13,17 @@ use schism_playground::engine::{JsonSeed, build_target};
 use schism_report::command_name;
 use schism_report::json_lines::to_json_line;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 /// The lesson and seed that a request refers to.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-pub(super) struct LessonRequest {
+#[cfg_attr(test, derive(ts_rs::TS), ts(optional_fields))]
+pub(crate) struct LessonRequest {
     /// The name of the lesson.
     lesson: String,
     /// The student ID. It determines the seed and enables a submission.
     student: Option<String>,
     /// The seed to use if there is no student ID.
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
     seed: Option<JsonSeed>,
 }
 
@@ -49,35 +51,102 @@ impl LessonRequest {
     }
 }
 
-/// Builds a JSON response from the fields of `view` and `extra_fields`, the seed and the build target.
-pub(super) fn build_response(kind: &str, seed: u64, view: impl Serialize, extra_fields: impl Serialize) -> String {
-    // Send the seed as a string, because JavaScript integers are exact only up to 2^53.
-    let common_fields = json!({"seed": seed.to_string(), "target": build_target()});
-    let more = FlattenedPair {
-        view: extra_fields,
-        more: common_fields,
-    };
-    to_json_line(kind, FlattenedPair { view, more })
+/// What determines the digest of a response's runs.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(super) struct RunIdentity {
+    /// A string, because JavaScript integers are exact only up to 2^53.
+    seed: String,
+    /// The build target of the engine.
+    target: &'static str,
 }
 
-/// Two objects serialized as one.
+impl RunIdentity {
+    pub(super) fn new(seed: u64) -> RunIdentity {
+        RunIdentity {
+            seed: seed.to_string(),
+            target: build_target(),
+        }
+    }
+}
+
 #[derive(Serialize)]
-struct FlattenedPair<A, B> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct LessonList<'a> {
+    lessons: Vec<LessonSummary<'a>>,
+    cases: Vec<CaseSummary<'a>>,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+struct LessonSummary<'a> {
+    name: &'a str,
+    title: &'a str,
+    questions: usize,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+struct CaseSummary<'a> {
+    name: &'a str,
+    title: &'a str,
+    minutes: u32,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct LessonResponse<'a> {
     #[serde(flatten)]
-    view: A,
+    prompt: LessonPrompt<'a>,
     #[serde(flatten)]
-    more: B,
+    identity: RunIdentity,
+    student: Option<&'a str>,
+    /// The slides before the first question.
+    presentation: LessonPresentation,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct AnswerResponse<'a> {
+    #[serde(flatten)]
+    review: LessonReview<'a>,
+    #[serde(flatten)]
+    runs: LessonRunsView<'a>,
+    #[serde(flatten)]
+    identity: RunIdentity,
+    command: String,
+    file: Option<SubmissionFile>,
+    presentation: LessonPresentation,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+struct SubmissionFile {
+    name: String,
+    text: String,
 }
 
 /// Returns the lessons and case studies in teaching order, as JSON.
 pub(super) fn list() -> String {
-    let lesson =
-        |item: &LessonFile| json!({"name": item.name, "title": item.title, "questions": item.lesson.questions.len()});
-    let case = |item: &CaseStudy| json!({"name": item.name, "title": item.title, "minutes": item.minutes});
+    let lesson_files = builtin_lessons();
+    let lessons = lesson_files.iter().map(|file| LessonSummary {
+        name: &file.name,
+        title: &file.title,
+        questions: file.lesson.questions.len(),
+    });
 
-    let lessons: Vec<_> = builtin_lessons().iter().map(lesson).collect();
-    let cases: Vec<_> = all_cases().iter().map(case).collect();
-    to_json_line("lessons", json!({"lessons": lessons, "cases": cases}))
+    let case_studies = all_cases();
+    let cases = case_studies.iter().map(|case| CaseSummary {
+        name: &case.name,
+        title: &case.title,
+        minutes: case.minutes,
+    });
+
+    let response = LessonList {
+        lessons: lessons.collect(),
+        cases: cases.collect(),
+    };
+    to_json_line("lessons", response)
 }
 
 /// Returns a lesson's introduction, evidence and questions, running only the variants that they show.
@@ -93,10 +162,13 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
         should_continue,
     )?;
 
-    let view = LessonPrompt::new(&lesson_file, &comparison);
-    let presentation = lesson_file.present_introduction(seed)?;
-    let extra_fields = json!({"student": request.student, "presentation": presentation});
-    Ok(build_response("lesson", seed, view, extra_fields))
+    let response = LessonResponse {
+        prompt: LessonPrompt::new(&lesson_file, &comparison),
+        identity: RunIdentity::new(seed),
+        student: request.student.as_deref(),
+        presentation: lesson_file.present_introduction(seed)?,
+    };
+    Ok(to_json_line("lesson", response))
 }
 
 /// Runs all variants and grades `answer`.
@@ -126,14 +198,19 @@ pub(super) fn grade(
 
     let submission_file = request.student.as_ref().map(|id| {
         let submission = Submission::new(&lesson_file, id, seed, normalized_answer, review.digest);
-        json!({"name": submission.file_name(), "text": submission.to_json()})
+        SubmissionFile {
+            name: submission.file_name(),
+            text: submission.to_json(),
+        }
     });
 
-    let view = FlattenedPair {
-        view: review,
-        more: LessonRunsView::new(&lesson_file, &comparison),
+    let response = AnswerResponse {
+        review,
+        runs: LessonRunsView::new(&lesson_file, &comparison),
+        identity: RunIdentity::new(seed),
+        command,
+        file: submission_file,
+        presentation: lesson_file.present(seed)?,
     };
-    let presentation = lesson_file.present(seed)?;
-    let extra_fields = json!({"command": command, "file": submission_file, "presentation": presentation});
-    Ok(build_response("answered", seed, view, extra_fields))
+    Ok(to_json_line("answered", response))
 }

@@ -6,9 +6,9 @@
 //!
 //! `engine.rs` is the WebAssembly entry point, and `build` makes a static site of it.
 
-mod case_study_api;
+pub(crate) mod case_study_api;
 mod error;
-mod lesson_api;
+pub(crate) mod lesson_api;
 
 use crate::report::case_study_view::CaseStudySteps;
 use error::RequestError;
@@ -25,7 +25,8 @@ pub const ENGINE: Engine = Engine::with_extension(&Classroom);
 /// A request that the engine passes to this crate.
 #[derive(Deserialize)]
 #[serde(tag = "request", rename_all = "snake_case", deny_unknown_fields)]
-enum ClassroomRequest {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) enum ClassroomRequest {
     /// Lists the lessons and case studies.
     Lessons,
     /// Returns a lesson's text, evidence and questions.
@@ -43,6 +44,7 @@ enum ClassroomRequest {
     /// Returns the state of a case study.
     Case {
         case: String,
+        #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>", optional))]
         seed: Option<JsonSeed>,
         /// The evidence requested and the choices made so far.
         #[serde(flatten)]

@@ -20,10 +20,12 @@ use std::time::Duration;
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[cfg_attr(feature = "cli", derive(clap::Args))]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(optional_fields))]
 pub struct CaseStudySteps {
     /// Numbers of the evidence items to request, separated by commas. Each item costs time, and the time budget is too
     /// small to request every item.
     #[cfg_attr(feature = "cli", arg(long = "ask", value_name = "NUMBERS", value_delimiter = ','))]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
     pub requested_evidence: Vec<usize>,
     /// Letter of the suspected cause. Shows whether it is correct, and lists the possible fixes.
     #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER"))]
@@ -77,6 +79,7 @@ impl CaseStudySteps {
 
 /// The parts of a case study that have been revealed to the student.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct CaseStudyView<'a> {
     #[serde(skip)]
     case: &'a CaseStudy,
@@ -104,6 +107,7 @@ pub(crate) struct CaseStudyView<'a> {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct InquiryView<'a> {
     prompt: &'a str,
     minutes: u32,
@@ -111,6 +115,7 @@ struct InquiryView<'a> {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct FixOptions<'a> {
     prompt: &'a str,
     choices: Vec<&'a str>,
@@ -118,6 +123,7 @@ struct FixOptions<'a> {
 
 /// A choice with its grade.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct GradedChoice<'a> {
     chosen: char,
     is_correct: bool,
@@ -128,6 +134,7 @@ struct GradedChoice<'a> {
 
 /// The result of the chosen fix.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct FixOutcome<'a> {
     verdict: GradedChoice<'a>,
     /// The measurements of the fix's run, or `None` if it cannot be simulated.
@@ -135,6 +142,7 @@ struct FixOutcome<'a> {
     tried: Option<Vec<CriterionResult>>,
     ran: String,
     takeaway: Vec<String>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     digest: Digest,
 }
 

@@ -8,6 +8,7 @@ const MISSING_VALUE: &str = "-";
 
 /// An evidence table and the numeric series extracted from it.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EvidenceChart {
     /// The title of the table.
     pub title: String,
@@ -20,11 +21,13 @@ pub struct EvidenceChart {
     /// The numeric columns.
     pub series: Vec<ChartSeries>,
     /// The source table.
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub table: EvidenceTable,
 }
 
 /// A numeric column of a [`EvidenceChart`].
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct ChartSeries {
     /// The name of the column.
     pub name: String,

@@ -5,7 +5,7 @@ import { renderRequestChart } from "#report/request_chart.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { createElement } from "#viewer/elements.mjs";
 
-/** @import { LessonRunsView } from "#report/types.d.ts" */
+/** @import { LessonRunsView } from "#json" */
 
 async function start() {
   /** @type {LessonRunsView} */

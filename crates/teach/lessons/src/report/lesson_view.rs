@@ -16,6 +16,7 @@ use serde::Serialize;
 
 /// The introduction, evidence and questions of a lesson, without claims or solutions.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct LessonPrompt<'a> {
     name: &'a str,
     title: &'a str,
@@ -23,6 +24,7 @@ pub(crate) struct LessonPrompt<'a> {
     background: Vec<String>,
     /// The evidence that an on-call engineer would see.
     pub evidence: Vec<EvidenceChart>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     diagrams: Vec<NetworkDiagram>,
     /// The questions, in order.
     pub questions: Vec<OpenQuestion<'a>>,
@@ -30,6 +32,7 @@ pub(crate) struct LessonPrompt<'a> {
 
 /// A question without its solution.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct OpenQuestion<'a> {
     prompt: &'a str,
     /// The unit of a numeric answer. Empty for a multiple-choice question.
@@ -89,6 +92,7 @@ impl<'a> LessonPrompt<'a> {
 
 /// The graded answers to a lesson, with the solutions and the takeaway.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct LessonReview<'a> {
     #[serde(skip)]
     questions: &'a [Question],
@@ -106,6 +110,7 @@ pub(crate) struct LessonReview<'a> {
     /// The paragraphs of the takeaway.
     pub takeaway: Vec<String>,
     /// The digest of all runs.
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub digest: Digest,
 }
 
@@ -171,7 +176,9 @@ impl<'a> LessonReview<'a> {
 
 /// The claims and runs of all variants, as rendered by the pages.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct LessonRunsView<'a> {
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     claims: &'a [CheckedClaim],
     variants: Vec<VariantRunView>,
     /// The end of the longest run, in simulated microseconds.
@@ -179,11 +186,13 @@ pub(crate) struct LessonRunsView<'a> {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct VariantRunView {
     name: &'static str,
     description: String,
     naive: bool,
     evidence: Vec<EvidenceChart>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     spans: RequestSpanTable,
 }
 

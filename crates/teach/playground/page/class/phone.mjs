@@ -6,7 +6,8 @@ import { saleNotice } from "./phone_sale.mjs";
 import { STORE_NAMES } from "./store_names.mjs";
 
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
-/** @import { CustomerView, Notice, PhoneView } from "./types.d.ts" */
+/** @import { CustomerView, PhoneView } from "#json" */
+/** @import { Notice } from "./types.d.ts" */
 
 /** During a sale, a new seat changes the view at least every 4 s. */
 const SALE_POLL_TIMEOUT_MS = 5000;
@@ -47,7 +48,9 @@ function render(view) {
   document.documentElement.dataset.ready = "true";
   if (!view) return;
 
-  const { activity, name, ballot, customer } = view;
+  const { activity, name } = view;
+  const ballot = view.activity === "slides" ? view.ballot : null;
+  const customer = view.activity === "game" ? view.customer : null;
   subscription.pollTimeoutMs = customer?.plays && customer.phase === "selling" ? SALE_POLL_TIMEOUT_MS : null;
 
   const newSubject = ballot?.prompt ?? customer?.seat;

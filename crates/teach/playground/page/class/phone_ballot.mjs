@@ -1,6 +1,6 @@
 // The current question on a phone. A choice is marked only once the server reports it.
 
-/** @import { BallotView } from "./types.d.ts" */
+/** @import { BallotView } from "#json" */
 
 const buttons = [...document.getElementById("choices").querySelectorAll("button")];
 

@@ -1,7 +1,8 @@
 // The texts of the game on a phone. Does not touch the DOM.
 import { STORE_NAMES } from "./store_names.mjs";
 
-/** @import { CustomerView, Notice, Receipt, ReplayView } from "./types.d.ts" */
+/** @import { CustomerView, Receipt, ReplayView } from "#json" */
+/** @import { Notice } from "./types.d.ts" */
 
 /**
  * Returns what a player reads while there is nothing to buy.

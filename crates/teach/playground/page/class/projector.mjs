@@ -11,7 +11,7 @@ import { encodeShareLink } from "./share_link.mjs";
 import { STORE_NAMES } from "./store_names.mjs";
 
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
-/** @import { DoubleBooking, PlayerView, TeacherView } from "./types.d.ts" */
+/** @import { DoubleBooking, PlayerView, TeacherView } from "#json" */
 
 const byId = /** @type {ElementLookup<{ link: HTMLButtonElement }>} */ ((id) => document.getElementById(id));
 /** The number of players whose names fit on the screen in large type. */

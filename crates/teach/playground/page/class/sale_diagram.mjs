@@ -1,8 +1,8 @@
 // The cluster diagram of a live sale. Does not touch the DOM.
 
+/** @import { PlayerView, ServerView, TeacherView } from "#json" */
 /** @import { DirectedLink } from "#viewer/types/data.d.ts" */
 /** @import { DiagramClient, ClusterDiagram, DiagramNode, DiagramTicket } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { PlayerView, ServerView, TeacherView } from "./types.d.ts" */
 
 export const SITE_NAMES = ["west", "east"];
 /** @type {PlayerView["outcome"][]} The order in which a site's customer is chosen for the picture. */

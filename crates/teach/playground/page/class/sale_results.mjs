@@ -2,7 +2,7 @@
 import { createElement } from "#viewer/elements.mjs";
 import { STORE_NAMES } from "./store_names.mjs";
 
-/** @import { ResultRow, SeatResult, Store, TeacherView } from "./types.d.ts" */
+/** @import { ResultRow, SeatResult, Store, TeacherView } from "#json" */
 
 /** @param {string} id */
 const byId = (id) => document.getElementById(id);

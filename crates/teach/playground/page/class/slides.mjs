@@ -7,7 +7,7 @@ import { decodeSlides } from "#slides/presentation.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 
-/** @import { VotingView } from "#class/types.d.ts" */
+/** @import { VotingView } from "#json" */
 
 /** @param {string} url */
 const fetchJson = async (url) => (await fetch(url)).json();

@@ -3,7 +3,7 @@
 import { send } from "#class/connection.mjs";
 import { SlidePlayer } from "#slides/player.mjs";
 
-/** @import { Stage, VotingStep, VotingView } from "#class/types.d.ts" */
+/** @import { Stage, VotingStep, VotingView } from "#json" */
 /** @import { Slide } from "#slides/types.d.ts" */
 
 /** Adds the invitation before the slides, and the distribution of the votes before each answer. */

@@ -4,7 +4,7 @@ import { choiceLetter } from "#slides/presentation.mjs";
 import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
-/** @import { Invitation } from "#class/types.d.ts" */
+/** @import { Invitation } from "#json" */
 /** @import { VotingPlayer } from "#class/voting_player.mjs" */
 
 const QR_CODE = { x: 20, y: 40, width: 560, height: 560 };

@@ -3,7 +3,7 @@
 
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
-/** @import { ChartSeries, CheckedClaim, EvidenceChart, VariantRunView } from "#report/types.d.ts" */
+/** @import { ChartSeries, CheckedClaim, EvidenceChart, VariantRunView } from "#json" */
 
 /** @typedef {{ claim: string, variant: string, value: number }} Prediction */
 

@@ -2,7 +2,7 @@
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "#viewer/waterfall.mjs";
 
-/** @import { VariantRunView } from "#report/types.d.ts" */
+/** @import { VariantRunView } from "#json" */
 /** @import { TracedRequest } from "#viewer/types/model.d.ts" */
 
 /**

@@ -1,5 +1,14 @@
 // The state of the playground's page.
 
+import type {
+  AddedWrite,
+  GradedChoice,
+  PlanResponse,
+  PlaygroundRunConfig,
+  Purchase,
+  RunResponse,
+  SiteConfig,
+} from "#json";
 import type { Player } from "#viewer/playback.mjs";
 import type { Overview } from "#viewer/types/cluster.d.ts";
 import type { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts";
@@ -8,29 +17,17 @@ import type { Run } from "#viewer/types/model.d.ts";
 import type { RaftPosition } from "#viewer/types/raft.d.ts";
 import type { View } from "#viewer/view.mjs";
 import type { Headline } from "../headline.mjs";
-import type {
-  AddedWrite,
-  CaseProgress,
-  EngineConfig,
-  FaultFields,
-  GradedChoice,
-  Plan,
-  PlannedFault,
-  Purchase,
-  RunRequest,
-  RunResponse,
-  SiteConfig,
-} from "./engine.d.ts";
+import type { CaseProgress, FaultFields, RunRequest, ScheduledFault } from "./engine.d.ts";
 
 /** A scenario and the user's edits. A field that was not edited is null. */
 export interface RunConfig {
-  plan: Plan;
+  plan: PlanResponse;
   toml?: string;
   seed: string;
   systems: string[];
   title: string | null;
   sites: SiteConfig[] | null;
-  faults: PlannedFault[] | null;
+  faults: ScheduledFault[] | null;
   purchases: Purchase[] | null;
   writes: AddedWrite[] | null;
   duration_ms: number | null;
@@ -55,7 +52,7 @@ export interface FaultTemplate {
   fault(...targets: string[]): FaultFields;
 }
 
-export interface ShareLink extends Partial<EngineConfig> {
+export interface ShareLink extends Partial<PlaygroundRunConfig> {
   seed?: string;
   systems?: string[];
   t?: number;

@@ -27,6 +27,7 @@ pub(crate) const CONNECTION_MODULE: &str = include_str!("../../page/class/connec
 
 /// The join URL, as text and as an `<svg>` element.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Invitation {
     pub url: String,
     pub qr_code: String,

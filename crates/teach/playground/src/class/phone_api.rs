@@ -69,7 +69,8 @@ const FILES: [(&str, &str, &str); 6] = [
 /// The state displayed on a phone.
 #[derive(Serialize)]
 #[serde(tag = "activity", rename_all = "snake_case")]
-enum PhoneView<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) enum PhoneView<'a> {
     Slides {
         name: &'a str,
         ballot: Option<BallotView<'a>>,

@@ -21,9 +21,9 @@ use schism_faults::schedule::Fault;
 use schism_faults::topology::Topology;
 use schism_report::compare::{UnmetExpectation, compare_while};
 use schism_report::html::render_html_report_with_data;
-use schism_report::html::viewer_data::encode_runs;
+use schism_report::html::viewer_data::{OutcomeSummary, encode_runs};
 use schism_report::json_lines;
-use schism_run::{RunOptions, RunOutcome, System};
+use schism_run::{RunOptions, System};
 use schism_scenario::{RunInput, RunSpec, Scenario, SiteConfig};
 use schism_trace::HostId;
 use serde::de::IgnoredAny;
@@ -62,7 +62,8 @@ pub struct EngineRequest {
 
 #[derive(Deserialize)]
 #[serde(tag = "request", rename_all = "snake_case", deny_unknown_fields)]
-enum RequestKind {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) enum RequestKind {
     /// Lists the scenarios, systems and fault kinds.
     Catalogue,
     /// Describes the hosts and faults of a configuration without running it.
@@ -79,9 +80,13 @@ enum RequestKind {
     },
 
     // The extension parses the fields of these requests.
+    #[cfg_attr(test, ts(skip))]
     Lessons,
+    #[cfg_attr(test, ts(skip))]
     Lesson(IgnoredAny),
+    #[cfg_attr(test, ts(skip))]
     Answer(IgnoredAny),
+    #[cfg_attr(test, ts(skip))]
     Case(IgnoredAny),
 }
 
@@ -113,27 +118,32 @@ impl EngineRequest {
 }
 
 #[derive(Serialize)]
-struct ErrorResponse<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct ErrorResponse<'a> {
     message: &'a str,
 }
 
 #[derive(Serialize)]
-struct CatalogueResponse {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct CatalogueResponse {
     version: &'static str,
     target: &'static str,
     scenarios: Vec<PlanResponse>,
     systems: Vec<&'static str>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     kinds: Vec<FaultCatalogueEntry>,
 }
 
 /// A description of a configuration that has not been run.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct PlanResponse {
     scenario: String,
     title: String,
     description: String,
     duration_ms: u64,
     operations: u32,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     sites: Vec<SiteConfig>,
     nodes: Vec<String>,
     faults: Vec<PlannedFault>,
@@ -142,8 +152,10 @@ struct PlanResponse {
 
 /// A fault with its description and the links and nodes that it affects.
 #[derive(Serialize)]
-struct PlannedFault {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct PlannedFault {
     #[serde(flatten)]
+    #[cfg_attr(test, ts(skip))]
     fault: Fault,
     description: String,
     /// The links that the fault affects, as distinct pairs of node names. Targets that are given as a role, such as the
@@ -192,11 +204,14 @@ impl PlannedFault {
 
 /// The response to a run request.
 #[derive(Serialize)]
-struct RunResponse<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct RunResponse<'a> {
     /// The build target of the engine. Digests can differ between targets.
     target: &'static str,
-    outcomes: Vec<&'a RunOutcome>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    outcomes: Vec<OutcomeSummary<'a>>,
     as_expected: bool,
+    #[cfg_attr(test, ts(as = "Vec<String>"))]
     unexpected: &'a [UnmetExpectation],
     /// The file name under which to save `toml`, which `command` runs.
     file: String,
@@ -379,7 +394,11 @@ fn run_systems(
             .map(|fault| PlannedFault::new(fault.clone(), &executed.spec.topology))
             .collect(),
         target: build_target(),
-        outcomes: comparison.runs.iter().map(|run| &run.outcome).collect(),
+        outcomes: comparison
+            .runs
+            .iter()
+            .map(|run| OutcomeSummary::new(&run.outcome))
+            .collect(),
         as_expected: comparison.as_expected,
         unexpected: &comparison.unexpected,
         toml: format!("# {command}\n{}", scenario.to_toml()),

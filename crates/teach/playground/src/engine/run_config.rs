@@ -48,6 +48,7 @@ const SOURCE_NAME: &str = "the playground";
 /// The configuration of a playground run: a scenario, a seed and optional edits.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(optional_fields))]
 pub(crate) struct PlaygroundRunConfig {
     /// The name of a built-in scenario.
     scenario: Option<String>,
@@ -56,8 +57,10 @@ pub(crate) struct PlaygroundRunConfig {
     /// The seed of the run.
     seed: JsonSeed,
     /// Sites that replace those of the scenario.
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
     sites: Option<Vec<SiteConfig>>,
     /// Faults that replace the scenario's faults and nemesis.
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
     faults: Option<Vec<Fault>>,
     /// Additional purchases. Valid only for a sale workload.
     purchases: Option<Vec<Purchase>>,
@@ -70,18 +73,21 @@ pub(crate) struct PlaygroundRunConfig {
 /// A request to write a new value to the first key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct AddedWrite {
     /// The simulated time of the request.
     at_ms: u64,
     /// The index of the client.
     client: u32,
     /// The node that receives the first attempt.
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>", optional))]
     node: Option<HostId>,
 }
 
 /// A request to buy a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Purchase {
     /// The simulated time of the request.
     at_ms: u64,
@@ -94,6 +100,7 @@ pub(crate) struct Purchase {
 /// A seed in JSON. Strings are accepted because JavaScript integers are exact only up to 2^53.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(untagged)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum JsonSeed {
     /// A JSON number.
     Number(u64),

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 /// The state displayed on a phone.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct CustomerView<'a> {
     name: &'a str,
     side: &'a str,
@@ -28,6 +29,7 @@ pub(crate) struct CustomerView<'a> {
 
 /// The receipts that a player would have got from the other store.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ReplayView<'a> {
     store: Store,
     receipts: Vec<Receipt<'a>>,
@@ -35,6 +37,7 @@ struct ReplayView<'a> {
 
 #[derive(Serialize)]
 #[serde(tag = "how", rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 enum OutcomeView<'a> {
     Asking,
     Yours,
@@ -43,6 +46,7 @@ enum OutcomeView<'a> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct Receipt<'a> {
     seat: &'a str,
     /// The owner according to the servers, once the sale has ended.

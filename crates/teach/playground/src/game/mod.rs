@@ -33,6 +33,7 @@ use std::time::Duration;
 /// A system that can sell the seats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Store {
     /// Two primaries that replicate to each other.
     DualPrimary,
@@ -60,6 +61,7 @@ impl Store {
 /// The phase of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) enum RoundPhase {
     /// Players are joining.
     Joining,

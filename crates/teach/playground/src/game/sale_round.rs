@@ -51,6 +51,7 @@ pub enum BreakableComponent {
 /// The severity of the faults in a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) enum FaultSeverity {
     /// No faults.
     None,

@@ -12,7 +12,8 @@ use serde::Serialize;
 const LOG_LINES: usize = 3;
 
 #[derive(Serialize)]
-pub(super) struct TeacherView<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct TeacherView<'a> {
     /// The stores of the live sale and of its replay.
     stores: Option<[Store; 2]>,
     /// The number of students for whom the game has no place.
@@ -35,15 +36,18 @@ pub(super) struct TeacherView<'a> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ServerView<'a> {
     name: &'a str,
     side: usize,
+    #[cfg_attr(test, ts(type = r#"Role | "crashed""#))]
     role: &'static str,
     term: u64,
     log: Vec<EntryView<'a>>,
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct EntryView<'a> {
     seat: &'a str,
     buyer: &'a str,
@@ -54,6 +58,7 @@ struct EntryView<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 enum EntryState {
     Uncommitted,
     Committed,
@@ -61,6 +66,7 @@ enum EntryState {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct PlayerView<'a> {
     id: u32,
     name: &'a str,
@@ -72,6 +78,7 @@ struct PlayerView<'a> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct DoubleBooking<'a> {
     seat: &'a str,
     names: Vec<&'a str>,
@@ -79,12 +86,14 @@ struct DoubleBooking<'a> {
 
 /// The results for one seat in the live sale and in its replay.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ResultRow<'a> {
     seat: &'a str,
     runs: Vec<SeatResult<'a>>,
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct SeatResult<'a> {
     /// The customers who hold a receipt.
     receipts: Vec<&'a str>,

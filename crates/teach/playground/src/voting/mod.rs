@@ -27,6 +27,7 @@ pub(crate) struct AskedQuestion {
 /// The part of a slide that the projector shows.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 enum Stage {
     Question,
     /// Voting has closed, and the answer is still hidden.
@@ -38,6 +39,7 @@ enum Stage {
 
 /// A position in the slides.
 #[derive(Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "VotingStep"))]
 pub(crate) struct Step {
     slide: SlideNumber,
     stage: Stage,
@@ -53,6 +55,7 @@ pub(crate) struct Vote {
 
 /// The current question as one phone shows it. This is all that phones learn about the slides.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct BallotView<'a> {
     slide: SlideNumber,
     prompt: &'a str,
@@ -64,6 +67,7 @@ pub(crate) struct BallotView<'a> {
 
 /// The votes on one question, for the projector.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct Tally {
     /// The number of votes for each choice.
     counts: Vec<usize>,

@@ -54,7 +54,8 @@ enum PageError {
 }
 
 #[derive(Serialize)]
-struct VotingView<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct VotingView<'a> {
     join_code: &'a str,
     students: usize,
     last_class_step: Option<Step>,

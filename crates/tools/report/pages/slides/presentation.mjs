@@ -5,14 +5,14 @@ import { inflate } from "#viewer/decode.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
-/** @import { PresentationData, Slide, Step } from "#slides/types.d.ts" */
-/** @import { PageData } from "#viewer/types/data.d.ts" */
+/** @import { PageData, Presentation } from "#json" */
+/** @import { Slide, Step } from "#slides/types.d.ts" */
 
 const NS_PER_MS = 1e6;
 
 /**
  * Returns the slides of a presentation, with their runs.
- * @param {PresentationData} presentation
+ * @param {Presentation} presentation
  * @returns {Promise<Slide[]>}
  */
 export async function decodeSlides({ runs, slides }) {

@@ -1,24 +1,9 @@
-// A presentation, as Rust serializes it and as the page uses it.
+// A presentation as the page uses it.
 
+import type { CheckedSlide } from "#json";
 import type { Run } from "#viewer/types/model.d.ts";
 
-/** `Presentation` in Rust. */
-export interface PresentationData {
-  title: string;
-  /** `data` is the compressed `PageData` of one run. */
-  runs: { name: string; title: string; data: string }[];
-  slides: (SlideText & { runs: number[]; from_ns: number; until_ns: number })[];
-}
-
-export interface SlideText {
-  heading: string;
-  /** `answer` is an index into `choices`. */
-  question: { choices: string[]; answer: number } | null;
-  text: string;
-  notes: string;
-}
-
-export interface Slide extends SlideText {
+export interface Slide extends Pick<CheckedSlide, "heading" | "question" | "text" | "notes"> {
   /** The position of the slide, from 1 to `total`. */
   number: number;
   total: number;

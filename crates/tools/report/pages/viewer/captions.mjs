@@ -12,7 +12,7 @@ import {
 } from "#viewer/format.mjs";
 import { missingQuorum } from "#viewer/run_model.mjs";
 
-/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { SiteData } from "#json" */
 /** @import { Operation, Run, Tenure, VoteCount } from "#viewer/types/model.d.ts" */
 /** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene } from "#viewer/types/cluster.d.ts" */
 /** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
@@ -238,7 +238,7 @@ function availabilityClaims(scene) {
  * Returns `{ votes, voters }` for the largest side that a site's clients can reach if no such side is a quorum, and
  * null otherwise. Also returns null for a run that violated safety, because its system may commit without a quorum.
  * @param {Cluster} cluster
- * @param {Site} site
+ * @param {SiteData} site
  */
 export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { client_host: host }) {
   if (run.safetyViolations.length) return null;

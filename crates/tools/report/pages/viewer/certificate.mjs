@@ -11,7 +11,7 @@ import {
 } from "#viewer/format.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
 
-/** @import { Certificate, Explanation, LogTable, Violation } from "#viewer/types/data.d.ts" */
+/** @import { Certificate, Explanation, LogTable, Violation } from "#json" */
 /** @import { Child } from "#viewer/types/dom.d.ts" */
 /** @import { Operation, Run } from "#viewer/types/model.d.ts" */
 /** @import { SelectOperation } from "#viewer/types/timeline.d.ts" */

@@ -9,7 +9,7 @@ import { sceneAt } from "#viewer/cluster_scene.mjs";
 import { formatReceipt } from "#viewer/format.mjs";
 import { animationTimingAt } from "#viewer/playback_speed.mjs";
 
-/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { SiteData } from "#json" */
 /** @import { LogRecord, Run } from "#viewer/types/model.d.ts" */
 /** @import { FrameOptions, NodeStatus, Scene } from "#viewer/types/cluster.d.ts" */
 /** @import { ClusterDiagram, DiagramClient, DiagramEntry, DiagramNode } from "#viewer/types/cluster_diagram.d.ts" */
@@ -184,7 +184,7 @@ function diagramEntries({ run, seat }, log) {
 /**
  * Returns the clients of a site that may be drawn, the most important first. Their number is the same at all times.
  * @param {Scene} scene
- * @param {Site} site
+ * @param {SiteData} site
  * @param {FrameOptions} options
  */
 function chooseClients({ run, t, tickets, pair }, { clients }, { showsIdleCustomers }) {

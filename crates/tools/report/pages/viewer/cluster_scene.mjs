@@ -8,7 +8,7 @@ import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.m
 import { saleSceneAt } from "#viewer/sale_scene.mjs";
 import { indexSale, isSaleMessage, isSold } from "#viewer/seat_sale.mjs";
 
-/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { SiteData } from "#json" */
 /** @import { DoubleSale, Message, Operation, Run, SceneIndex } from "#viewer/types/model.d.ts" */
 /** @import { Cluster, NodeStatus, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
 
@@ -149,7 +149,7 @@ function mapMessagesToClients(run, ofClient) {
  * Finds the responses that arrive exactly when an operation ends. Maps each such response, and the request that caused
  * it, to the operation's client.
  * @param {Run} run
- * @param {Map<number, Site>} siteOf
+ * @param {Map<number, SiteData>} siteOf
  */
 function matchResponsesToClients(run, siteOf) {
   /** @type {Map<Message, number>} */
@@ -251,18 +251,19 @@ function unavailableSides(run, t, sides, states) {
 /**
  * Returns a placeholder run, with hosts but no events, to show until results arrive. `note` is its caption.
  * @param {string} system
- * @param {{ name: string, nodes: number, clients: number, standby?: boolean }[]} sites
+ * @param {{ name: string, nodes: number, clients: number, witness?: boolean, standby?: boolean }[]} sites
  * @param {number} end
  * @param {string} note
  */
 export function placeholderRun(system, sites, end, note) {
   let nodeCount = 0;
   let clientCount = 0;
-  /** @type {Site[]} */
+  /** @type {SiteData[]} */
   const numbered = [];
-  for (const { name, nodes, clients, standby } of sites) {
+  for (const { name, nodes, clients, witness, standby } of sites) {
     numbered.push({
       name,
+      witness,
       standby,
       nodes: Array.from({ length: nodes }, (_, index) => nodeCount + index + 1),
       clients: Array.from({ length: clients }, (_, index) => clientCount + index),

@@ -1,7 +1,8 @@
 // Decodes the data embedded in the page, in the format written by viewer_data.rs and columnar_encoding/. Decoded times
 // are in milliseconds.
 
-/** @import { Cell, EncodedColumn, EncodedEvents, EncodedTable } from "#viewer/types/data.d.ts" */
+/** @import { ColumnTable, EncodedColumn, EventData } from "#json" */
+/** @import { Cell } from "#viewer/types/data.d.ts" */
 /** @import { Events, Operation, Table } from "#viewer/types/model.d.ts" */
 
 /**
@@ -37,7 +38,7 @@ function decodeColumn(column) {
 
 /**
  * Decodes a columnar table. `get(name, row)` returns a cell, or null if the cell is empty.
- * @param {EncodedTable} raw
+ * @param {ColumnTable} raw
  * @returns {Table}
  */
 export function decodeTable(raw) {
@@ -53,7 +54,7 @@ export function decodeTable(raw) {
 
 /**
  * Decodes the events of a run into parallel arrays: time, host, and row index in the table of the event's kind.
- * @param {EncodedEvents} raw
+ * @param {EventData} raw
  * @returns {Events}
  */
 export function decodeEvents(raw) {
@@ -112,7 +113,7 @@ export const decodeNodeSet = (bits) =>
 
 /**
  * Decodes the operations of a history, in invocation order.
- * @param {EncodedTable} raw
+ * @param {ColumnTable} raw
  * @returns {Operation[]}
  */
 export function decodeOperations(raw) {

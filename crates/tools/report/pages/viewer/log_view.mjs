@@ -3,7 +3,7 @@
 import { buildElement } from "#viewer/elements.mjs";
 import { formatCount, formatSeconds } from "#viewer/format.mjs";
 
-/** @import { LogLine } from "#viewer/types/data.d.ts" */
+/** @import { LogEntry } from "#json" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
@@ -12,7 +12,7 @@ const LOG_CONTEXT = 200;
 
 /**
  * Returns the entries that concern `node` (or any, if it is null) and contain `query`, ignoring case.
- * @param {LogLine[]} log
+ * @param {LogEntry[]} log
  * @param {{ node: number | null, query: string, hasAttempts: boolean }} filter
  */
 export function filterLog(log, { node, query, hasAttempts }) {
@@ -28,7 +28,7 @@ export function filterLog(log, { node, query, hasAttempts }) {
 /**
  * Shows `log`, the entries of `run`, in `container`.
  * @param {HTMLElement} container
- * @param {LogLine[]} log
+ * @param {LogEntry[]} log
  * @param {Run} run
  * @param {View} view
  */
@@ -64,11 +64,11 @@ export function setUpLog(container, log, run, view) {
    */
   const step = (label, by) =>
     buildElement("button", { type: "button", class: "link", onclick: () => show(current + by) }, label);
-  /** @type {LogLine[]} */
+  /** @type {LogEntry[]} */
   let entries = [];
   let current = 0;
 
-  /** @param {LogLine} entry */
+  /** @param {LogEntry} entry */
   const renderLine = (entry) =>
     buildElement(
       "div",

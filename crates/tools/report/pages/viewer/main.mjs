@@ -32,7 +32,7 @@ import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
 
 /** @import { Player } from "#viewer/playback.mjs" */
 /** @import { TimelineTheme } from "#viewer/timeline.mjs" */
-/** @import { PageData, RunData } from "#viewer/types/data.d.ts" */
+/** @import { PageData, RunData } from "#json" */
 /** @import { Interval, Operation, Run, TracedRequest } from "#viewer/types/model.d.ts" */
 /** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { HostRow, SelectOperation, TimelineFrame } from "#viewer/types/timeline.d.ts" */

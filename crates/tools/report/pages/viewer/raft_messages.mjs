@@ -1,7 +1,7 @@
 // The messages between Raft nodes, and what each means in the protocol. A program may name its messages and their
 // fields freely, so the meaning is derived from the sender's state and refined by the fields of the paper's figure 2.
 
-/** @import { Role } from "#viewer/types/data.d.ts" */
+/** @import { Role } from "#json" */
 /** @import { NodeState, Run } from "#viewer/types/model.d.ts" */
 /** @import { Rpc, RpcPurpose, StepContext } from "#viewer/types/raft.d.ts" */
 

@@ -9,7 +9,7 @@ import { isSameEntry, StateReplay } from "#viewer/node_state.mjs";
 import { collectRpcs, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { RaftNarrator } from "#viewer/raft_sentences.mjs";
 
-/** @import { Certificate } from "#viewer/types/data.d.ts" */
+/** @import { Certificate } from "#json" */
 /** @import { Events, Fault, NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
 /** @import { RaftPosition, Rpc, Step } from "#viewer/types/raft.d.ts" */
 

@@ -1,7 +1,8 @@
 // Derives the viewer's model of a run from its events: messages, roles, known leaders, commits and operations.
 import { decodeEvents, decodeNodeSet, decodeOperations } from "#viewer/decode.mjs";
 
-/** @import { Certificate, DirectedLink, FaultData, PageData, RunData, ScenarioData } from "#viewer/types/data.d.ts" */
+/** @import { Certificate, FaultData, PageData, RunData, ScenarioData } from "#json" */
+/** @import { DirectedLink } from "#viewer/types/data.d.ts" */
 /** @import { Belief, Commit, Downtime, Events, Fault, Interval } from "#viewer/types/model.d.ts" */
 /** @import { Message, MinorityOutage, Operation, RoleSpan, Run, VoterSet } from "#viewer/types/model.d.ts" */
 

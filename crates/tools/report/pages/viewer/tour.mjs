@@ -13,7 +13,7 @@ import {
 import { certificateTime } from "#viewer/run_model.mjs";
 import { isSold, SALE_WAIT_THRESHOLD_MS } from "#viewer/seat_sale.mjs";
 
-/** @import { Certificate, Violation } from "#viewer/types/data.d.ts" */
+/** @import { Certificate, Violation } from "#json" */
 /** @import { Fault, MinorityOutage, Operation, Run, Stall } from "#viewer/types/model.d.ts" */
 /** @import { TourStop } from "#viewer/types/timeline.d.ts" */
 

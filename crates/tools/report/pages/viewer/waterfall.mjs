@@ -1,7 +1,7 @@
 // Draws the spans of one request as a waterfall chart. The spans are computed in Rust.
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
-/** @import { RequestSpanTable, SpanCategory } from "#viewer/types/data.d.ts" */
+/** @import { RequestSpanTable, SpanKind } from "#json" */
 /** @import { TracedRequest } from "#viewer/types/model.d.ts" */
 
 /** Labels of the span categories. Each key is also the CSS class that sets the category's colour. */
@@ -44,11 +44,11 @@ export const latencyOf = ({ at, ended, spans }) =>
  * @param {TracedRequest} request
  */
 export function timeByCategory({ spans }) {
-  /** @param {SpanCategory} category */
+  /** @param {SpanKind} category */
   const total = (category) =>
     spans.filter((span) => span.category === category).reduce((sum, { duration }) => sum + duration, 0);
-  const categories = /** @type {SpanCategory[]} */ (Object.keys(SPAN_CATEGORIES));
-  /** @type {[SpanCategory, number][]} */
+  const categories = /** @type {SpanKind[]} */ (Object.keys(SPAN_CATEGORIES));
+  /** @type {[SpanKind, number][]} */
   const totals = categories.map((category) => [category, total(category)]);
   return totals.filter(([, duration]) => duration > 0);
 }
@@ -135,7 +135,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
   ];
 }
 
-/** @param {SpanCategory} category */
+/** @param {SpanKind} category */
 function renderSwatch(category) {
   const svg = createSvgElement("svg", { class: "swatch", viewBox: "0 0 10 10", "aria-hidden": "true" });
   svg.append(createSvgElement("rect", { class: category, width: 10, height: 10 }));

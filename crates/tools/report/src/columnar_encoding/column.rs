@@ -2,7 +2,6 @@
 
 use super::{HashInterner, Streamed, deltas};
 use indexmap::IndexSet;
-use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
 /// The largest integer that JavaScript represents exactly.
@@ -135,17 +134,30 @@ impl Serialize for Cells {
         let cells = self.values.iter().zip(&self.is_present);
         let values = cells.map(|(value, is_present)| is_present.then_some(*value));
 
-        let mut column = serializer.serialize_map(None)?;
-        match self.content {
-            Content::Numbers => column.serialize_entry("numbers", &Streamed(deltas(values)))?,
-            Content::Hashes => column.serialize_entry("hashes", &Streamed(deltas(values)))?,
-            Content::Texts => {
-                column.serialize_entry("texts", &Streamed(values))?;
-                column.serialize_entry("dictionary", &Streamed(self.dictionary.iter()))?;
-            }
-        }
-        column.end()
+        let column = match self.content {
+            Content::Numbers => EncodedColumn::Numbers {
+                numbers: Streamed(deltas(values)),
+            },
+            Content::Hashes => EncodedColumn::Hashes {
+                hashes: Streamed(deltas(values)),
+            },
+            Content::Texts => EncodedColumn::Texts {
+                texts: Streamed(values),
+                dictionary: self.dictionary.iter().map(String::as_str).collect(),
+            },
+        };
+        column.serialize(serializer)
     }
+}
+
+/// The serialized form of [`Cells`]. The type parameters let it stream its arrays.
+#[derive(Serialize)]
+#[serde(untagged)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(concrete(Deltas = Vec<Option<i64>>, Indices = Vec<Option<u64>>)))]
+pub(super) enum EncodedColumn<'a, Deltas = Vec<Option<i64>>, Indices = Vec<Option<u64>>> {
+    Numbers { numbers: Deltas },
+    Hashes { hashes: Deltas },
+    Texts { texts: Indices, dictionary: Vec<&'a str> },
 }
 
 /// Returns the index of `text` in `dictionary`, to which it is added if it is new.

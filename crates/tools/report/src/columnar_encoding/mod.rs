@@ -24,7 +24,7 @@ impl HashInterner {
 }
 
 /// Serializes the items of an iterator as an array, without collecting them.
-pub(crate) struct Streamed<I>(pub(crate) I);
+struct Streamed<I>(I);
 
 impl<I: Iterator<Item: Serialize> + Clone> Serialize for Streamed<I> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -45,9 +45,11 @@ pub(crate) fn deltas(numbers: impl Iterator<Item = Option<u64>> + Clone) -> impl
 
 /// Rows of one kind, stored by column in the form that the viewer decodes.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct ColumnTable {
     rows: usize,
     /// A column in which all cells are absent is omitted.
+    #[cfg_attr(test, ts(as = "BTreeMap<String, column::EncodedColumn<'static>>"))]
     columns: BTreeMap<String, Cells>,
 }
 

@@ -16,6 +16,7 @@ const MAX_ENTRY_ROWS: usize = 6;
 
 /// A table with a column for each node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct LogTable {
     /// The time that the table shows, and how to read it.
     pub caption: String,

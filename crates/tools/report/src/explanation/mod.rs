@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 /// The explanation of the most specific violation of a run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Explanation<'a> {
     /// The violation.
     #[serde(skip)]

@@ -25,9 +25,11 @@ const MAX_DETAILS: usize = 3;
 
 /// One line of an explanation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "ExplanationStep"))]
 pub struct Step {
     /// The time of an event, the start of a fault or the end of an operation.
     #[serde(rename = "t_ns")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub time: ScenarioTime,
     /// The node or client that acted, or `fault`.
     pub actor: String,

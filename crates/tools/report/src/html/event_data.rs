@@ -1,36 +1,69 @@
 //! The encoding of a trace for the viewer. A new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::columnar_encoding::{ColumnTable, HashInterner, Streamed, deltas};
+use crate::columnar_encoding::{ColumnTable, HashInterner, deltas};
 use crate::event_templates::event_template;
 use schism_trace::{Event, EventKind, MessageId, Trace};
-use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 
 /// All events of a run. The time, host and kind of each are in arrays, in trace order.
-pub(super) struct EventData<'a>(pub(super) &'a Trace);
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(super) struct EventData<'a> {
+    unit_ns: u64,
+    #[cfg_attr(test, ts(as = "Vec<i64>"))]
+    t: TimeDeltas<'a>,
+    #[serde(serialize_with = "serialize_hosts")]
+    #[cfg_attr(test, ts(as = "Vec<u16>"))]
+    host: &'a [Event],
+    /// Indices into `kinds`.
+    kind: Vec<u16>,
+    kinds: Vec<NamedTemplate>,
+    #[cfg_attr(test, ts(as = "BTreeMap<String, ColumnTable>"))]
+    tables: EventTables<'a>,
+}
 
-impl Serialize for EventData<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let events = &self.0.events;
+impl EventData<'_> {
+    pub(super) fn new(trace: &Trace) -> EventData<'_> {
+        let events = &trace.events;
         // Times are stored as multiples of their greatest common divisor, which keeps the numbers small.
         let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
-        let times = events.iter().map(|event| Some(event.time.as_nanos() / unit_ns));
         let mut kinds = Vec::new();
 
-        let mut data = serializer.serialize_struct("EventData", 6)?;
-        data.serialize_field("unit_ns", &unit_ns)?;
-        data.serialize_field("t", &Streamed(deltas(times)))?;
-        data.serialize_field("host", &Streamed(events.iter().map(|event| event.host)))?;
-        data.serialize_field("kind", &kind_indices(events, &mut kinds))?;
-        data.serialize_field("kinds", &kinds)?;
-        data.serialize_field("tables", &EventTables::new(self.0))?;
-        data.end()
+        EventData {
+            unit_ns,
+            t: TimeDeltas { events, unit_ns },
+            host: events,
+            kind: kind_indices(events, &mut kinds),
+            kinds,
+            tables: EventTables::new(trace),
+        }
     }
+}
+
+/// The time from each event to the previous one, in multiples of `unit_ns`.
+struct TimeDeltas<'a> {
+    events: &'a [Event],
+    unit_ns: u64,
+}
+
+impl Serialize for TimeDeltas<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let times = self
+            .events
+            .iter()
+            .map(|event| Some(event.time.as_nanos() / self.unit_ns));
+        serializer.collect_seq(deltas(times))
+    }
+}
+
+fn serialize_hosts<S: Serializer>(events: &[Event], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(events.iter().map(|event| event.host))
 }
 
 /// Two events have the same kind only if they have the same name and the same template.
 #[derive(PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct NamedTemplate {
     name: &'static str,
     template: &'static str,

@@ -1,8 +1,7 @@
 //! The run data embedded in an HTML report: the full trace and history, with hashes replaced by small integers.
 //!
-//! The data is JSON, compressed with zlib and encoded as base64. `pages/viewer/types/data.d.ts` declares it for the
-//! viewer. A long run has millions of events, so the JSON goes straight into the compressor, and each large part is
-//! built only when it is written.
+//! The data is JSON, compressed with zlib and encoded as base64. A long run has millions of events, so the JSON goes
+//! straight into the compressor, and each large part is built only when it is written.
 
 use super::event_data::EventData;
 use super::operation_data::encode_operations;
@@ -16,8 +15,8 @@ use base64::engine::general_purpose::STANDARD;
 use base64::write::EncoderStringWriter;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
-use schism_checks::Violation;
 use schism_checks::leader_tenures::{LeaderOverlap, overlaps};
+use schism_checks::{Verdict, Violation};
 use schism_faults::active_faults::affected_links;
 use schism_faults::schedule::FaultKind;
 use schism_faults::timeline::TransitionKind;
@@ -26,6 +25,7 @@ use schism_run::metrics::fault_spans::fault_spans;
 use schism_run::{CompletedRun, RunOutcome, RunPlan};
 use schism_scenario::DisplayNames;
 use schism_trace::HostId;
+use schism_trace::digest::Digest;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Serialize, Serializer};
 use std::io::{self, BufWriter};
@@ -85,14 +85,17 @@ fn append_compressed_json(output: String, value: &impl Serialize) -> String {
 
 /// Runs of one schedule.
 #[derive(Serialize)]
-struct PageData<'a> {
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct PageData<'a> {
     scenario: ScenarioData<'a>,
     faults: Vec<FaultData<'a>>,
     comparison: Option<ComparisonData>,
     systems: Vec<RunData<'a>>,
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "serialize_log")]
+    #[cfg_attr(test, ts(as = "Option<Vec<crate::event_log::LogEntry>>", optional))]
     log: Option<&'a CompletedRun>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
     explanation: Option<Explanation<'a>>,
 }
 
@@ -115,20 +118,25 @@ fn serialize_log<S: Serializer>(run: &Option<&CompletedRun>, serializer: S) -> R
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ScenarioData<'a> {
     name: &'a str,
     title: &'a str,
     description: &'a str,
     duration_ns: u64,
     sites: Vec<SiteData<'a>>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     names: &'a DisplayNames,
     sale: bool,
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct SiteData<'a> {
     name: &'a str,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     nodes: &'a [HostId],
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     client_host: Option<HostId>,
     clients: Vec<usize>,
     witness: bool,
@@ -166,16 +174,21 @@ impl ScenarioData<'_> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct FaultData<'a> {
     name: &'static str,
     kind: &'static str,
     text: String,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     from_ns: ScenarioTime,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     until_ns: Option<ScenarioTime>,
     is_partition: bool,
     /// The times at which a flapping link goes up (0) or down (1).
+    #[cfg_attr(test, ts(as = "Vec<(u64, u8)>"))]
     flaps: Vec<(ScenarioTime, u8)>,
     target: Option<&'a str>,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     links: Vec<(HostId, HostId)>,
 }
 
@@ -220,6 +233,7 @@ fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolder
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ComparisonData {
     as_expected: bool,
     availability: Option<DifferenceData>,
@@ -227,6 +241,7 @@ struct ComparisonData {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct DifferenceData {
     operation: u32,
     sentence: String,
@@ -247,7 +262,10 @@ impl ComparisonData {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct RunData<'a> {
+    /// Slides read only the fields of [`OutcomeData::Violations`].
+    #[cfg_attr(test, ts(as = "OutcomeSummary<'a>"))]
     outcome: OutcomeData<'a>,
     because: Option<&'a String>,
     as_expected: bool,
@@ -257,11 +275,14 @@ struct RunData<'a> {
     nodes: usize,
     resolved: Vec<ResolvedFault>,
     #[serde(serialize_with = "serialize_events")]
+    #[cfg_attr(test, ts(as = "super::event_data::EventData<'a>"))]
     events: &'a CompletedRun,
     #[serde(serialize_with = "serialize_operations")]
+    #[cfg_attr(test, ts(as = "crate::columnar_encoding::ColumnTable"))]
     operations: &'a CompletedRun,
     /// In the order of the operations.
     #[serde(serialize_with = "serialize_spans")]
+    #[cfg_attr(test, ts(as = "RequestSpanTable"))]
     spans: &'a CompletedRun,
     overlaps: Vec<OverlapData>,
     split_brains: Vec<OverlapData>,
@@ -270,11 +291,48 @@ struct RunData<'a> {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum OutcomeData<'a> {
-    Complete(&'a RunOutcome),
+    Complete(OutcomeSummary<'a>),
     Violations {
         system: &'a str,
         violations: &'a [Violation],
     },
+}
+
+/// The fields of a [`RunOutcome`] that the pages read.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub struct OutcomeSummary<'a> {
+    system: &'a str,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    verdict: Verdict,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    violations: &'a [Violation],
+    inconclusive: &'a [String],
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    digest: Digest,
+    acked: u64,
+    unknown: u64,
+    lost_acked_writes: u64,
+    conflicting_acks: u64,
+    recovered_ms: Option<u64>,
+}
+
+impl OutcomeSummary<'_> {
+    /// Selects the fields of `outcome`.
+    pub fn new(outcome: &RunOutcome) -> OutcomeSummary<'_> {
+        OutcomeSummary {
+            system: &outcome.system,
+            verdict: outcome.verdict,
+            violations: &outcome.violations,
+            inconclusive: &outcome.inconclusive,
+            digest: outcome.digest,
+            acked: outcome.acked,
+            unknown: outcome.unknown,
+            lost_acked_writes: outcome.lost_acked_writes,
+            conflicting_acks: outcome.conflicting_acks,
+            recovered_ms: outcome.recovered_ms,
+        }
+    }
 }
 
 impl RunData<'_> {
@@ -282,7 +340,7 @@ impl RunData<'_> {
         let settings = &run.spec.settings;
         let outcome = &run.outcome;
         RunData {
-            outcome: OutcomeData::Complete(outcome),
+            outcome: OutcomeData::Complete(OutcomeSummary::new(outcome)),
             because: settings.expect.get(&outcome.system).map(|expected| &expected.because),
             as_expected: unmet_expectations(settings, outcome).is_empty(),
             safety_checks: outcome.violations.iter().map(|found| found.check.is_safety()).collect(),
@@ -299,7 +357,7 @@ impl RunData<'_> {
 }
 
 fn serialize_events<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
-    EventData(&run.trace).serialize(serializer)
+    EventData::new(&run.trace).serialize(serializer)
 }
 
 fn serialize_operations<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S::Ok, S::Error> {
@@ -313,9 +371,12 @@ fn serialize_spans<S: Serializer>(run: &CompletedRun, serializer: S) -> Result<S
 
 /// The host and the blocked links of a fault that targets a role. They are known only after it has started.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ResolvedFault {
     fault: usize,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     host: HostId,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     links: Vec<(HostId, HostId)>,
 }
 
@@ -337,9 +398,13 @@ fn resolve_faults(run: &CompletedRun) -> Vec<ResolvedFault> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct OverlapData {
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     from_ns: ScenarioTime,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     until_ns: ScenarioTime,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     nodes: Vec<HostId>,
 }
 

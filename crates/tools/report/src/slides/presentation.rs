@@ -20,6 +20,7 @@ const MAX_CHARS_OF_CHOICES: usize = 120;
 
 /// A [`Slide`] with times in place of its events, and values in place of its facts.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct CheckedSlide {
     /// The title, or the text of the question.
     pub heading: String,
@@ -29,9 +30,11 @@ pub struct CheckedSlide {
     pub runs: Vec<usize>,
     /// The time at which the slide starts.
     #[serde(rename = "from_ns")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub from: ScenarioTime,
     /// The time at which the slide stops.
     #[serde(rename = "until_ns")]
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub until: ScenarioTime,
     /// The narration.
     pub text: String,
@@ -41,6 +44,7 @@ pub struct CheckedSlide {
 
 /// The choices of a question, and its answer.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct CheckedQuestion {
     /// The text of each choice.
     pub choices: Vec<String>,
@@ -50,6 +54,7 @@ pub struct CheckedQuestion {
 
 /// Runs, and slides that agree with them. `page/types.d.ts` describes the serialized form.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Presentation {
     /// The title of the page.
     pub title: String,

@@ -6,6 +6,7 @@ use serde::{Serialize, Serializer};
 
 /// A run that slides can show.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct ShownRun {
     /// The name by which slides refer to the run.
     pub name: String,
@@ -13,6 +14,7 @@ pub struct ShownRun {
     pub title: String,
     /// The run, which is serialized in the encoding of the viewer.
     #[serde(rename = "data", serialize_with = "serialize_run")]
+    #[cfg_attr(test, ts(as = "String"))]
     pub run: CompletedRun,
 }
 

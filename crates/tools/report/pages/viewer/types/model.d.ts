@@ -1,18 +1,10 @@
 // The model that the viewer derives from the data of a run. Times are in milliseconds, unless stated otherwise.
 
+import type { DropReason, FaultData, OutcomeSummary, Role, SiteData, SpanKind } from "#json";
 import type { StateReplay } from "#viewer/node_state.mjs";
 import type { RaftSteps } from "#viewer/raft_steps.mjs";
 import type { DiagramEntry } from "#viewer/types/cluster_diagram.d.ts";
-import type {
-  Cell,
-  DirectedLink,
-  DropReason,
-  FaultData,
-  Outcome,
-  Role,
-  Site,
-  SpanCategory,
-} from "#viewer/types/data.d.ts";
+import type { Cell, DirectedLink } from "#viewer/types/data.d.ts";
 
 export interface Interval {
   from: number;
@@ -24,14 +16,14 @@ export interface Run {
   /** The position among the runs of the page. */
   index: number;
   system: string;
-  outcome: Outcome;
+  outcome: OutcomeSummary;
   because: string | null;
   safetyChecks: boolean[];
   end: number;
 
   names: string[];
   nodes: number[];
-  sites: Site[];
+  sites: SiteData[];
   siteOfHost: Map<number, number>;
   siteOfClient: Map<number, number>;
   name(host: number): string;
@@ -296,7 +288,7 @@ export interface TracedRequest {
   at: number;
   ended: number | null;
   served: boolean | null;
-  spans: { category: SpanCategory; description: string; from: number; duration: number }[];
+  spans: { category: SpanKind; description: string; from: number; duration: number }[];
 }
 
 /** The lookup tables of a run from which its scenes are computed. */

@@ -1,7 +1,7 @@
 // The Raft view: steps, messages, sentences and diagrams.
 
+import type { Violation } from "#json";
 import type { RaftNarrator } from "#viewer/raft_sentences.mjs";
-import type { Violation } from "#viewer/types/data.d.ts";
 import type { Box, MenuAction } from "#viewer/types/dom.d.ts";
 import type { Fault, Message, NodeState, NodeStates, Run } from "#viewer/types/model.d.ts";
 
