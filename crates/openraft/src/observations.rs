@@ -11,7 +11,7 @@ use std::fmt::Debug;
 /// What the nodes, the reference and the clients have seen. `S` is the application's state.
 pub(crate) struct Observations<S> {
     /// The different states that nodes had at each version.
-    pub node_states: BTreeMap<usize, Vec<NodeState<S>>>,
+    pub node_states: BTreeMap<usize, Vec<StateObservation<S>>>,
     /// The latest version of each node.
     pub node_versions: BTreeMap<HostId, usize>,
     /// The indexes of the entries for which a leader had a responder.
@@ -27,7 +27,7 @@ pub(crate) struct Observations<S> {
 }
 
 /// The first occurrence of a state on a node.
-pub(crate) struct NodeState<S> {
+pub(crate) struct StateObservation<S> {
     pub state: S,
     pub node: HostId,
     pub time: ScenarioTime,
@@ -75,7 +75,7 @@ impl<S> Default for Observations<S> {
 
 impl<S: PartialEq + Debug> Observations<S> {
     /// Records a node's state, and returns a number that is equal for equal states of this version.
-    pub(crate) fn add_node_state(&mut self, version: usize, observed: NodeState<S>) -> usize {
+    pub(crate) fn add_node_state(&mut self, version: usize, observed: StateObservation<S>) -> usize {
         self.node_versions.insert(observed.node, version);
 
         let known = self.node_states.entry(version).or_default();

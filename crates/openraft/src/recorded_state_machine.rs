@@ -1,7 +1,7 @@
 //! Records the state of a node after every call that changes it.
 
 use crate::committed_log::CommittedLog;
-use crate::observations::{NodeState, Observations, StateSource};
+use crate::observations::{Observations, StateObservation, StateSource};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
@@ -73,7 +73,7 @@ impl<C: SupportedTypeConfig, M: RaftStateMachine<C>, S: PartialEq + Debug> Recor
             return Ok(());
         }
 
-        let observed = NodeState {
+        let observed = StateObservation {
             state,
             node: self.host.id(),
             time: self.host.scenario_time(),

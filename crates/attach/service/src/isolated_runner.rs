@@ -254,7 +254,7 @@ impl IsolatedRunner {
         let details = self.describe(&run, &target, visibility)?;
         let has_event = |is_wanted: fn(EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(event.kind));
         Ok(TestRun {
-            records_roles: has_event(|kind| matches!(kind, EventKind::Role { .. })),
+            records_roles: schism_run::cluster_state::reports_roles(&run.trace),
             uses_disk: has_event(|kind| matches!(kind, EventKind::Sync { .. } | EventKind::PowerOff { lost: 1.. })),
             summary: RunSummary::new(run, capture),
             details,

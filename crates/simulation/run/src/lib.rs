@@ -13,9 +13,10 @@
 //! 4. [`verdict`]: runs the checks, counts the evidence for each property, and finds the requirements that were not met.
 //! 5. [`metrics`]: the availability, the latency and the situations that the run reached.
 //!
-//! [`progress`] reports a slow run from another thread.
+//! [`cluster_state`] reads from a trace who led and what each node held. [`progress`] reports a slow run from another thread.
 
 pub mod clients;
+pub mod cluster_state;
 mod error;
 mod execute;
 pub mod generator;

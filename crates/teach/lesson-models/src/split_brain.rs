@@ -16,10 +16,9 @@ use crate::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism_checks::history::{Operation, OperationStatus};
 use schism_faults::kinds::Crash;
 use schism_faults::schedule::{Fault, Target};
-use schism_report::slides::RunState;
+use schism_run::cluster_state::ClusterState;
 use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism_scenario::{RunSpec, ScriptedOp, SiteConfig};
-use schism_trace::Role;
 use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};
 
@@ -250,13 +249,12 @@ impl SplitBrain {
         let kind = OperationKind::Any;
         let served = |sites| percent_served(run, OperationFilter { sites, period, kind });
 
-        let states = RunState::at(&run.trace, time_from_secs(period.until_s)).nodes;
-        let leaders = states.iter().filter(|state| state.role() == Some(Role::Leader));
+        let leaders = ClusterState::at(&run.trace, time_from_secs(period.until_s)).leaders();
 
         let mut measured = vec![
             Measurement::new(WEST, served(&["west"])),
             Measurement::new(EAST, served(&["east"])),
-            Measurement::new(LEADERS, leaders.count() as f64),
+            Measurement::new(LEADERS, leaders.len() as f64),
             Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
         ];
         measured.extend(measure_sales(&run.history.operations));

@@ -19,7 +19,7 @@
 mod quorum_overlap;
 
 use super::replicas::{ReplicaState, SavedVote};
-use super::{ClusterState, LeaderId, Property, current_term_commit, violation};
+use super::{LeaderId, Property, ReplicaSet, current_term_commit, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
 /// A membership configuration and the nodes on which it may be active.
-struct Configuration {
+struct ConfigurationEntry {
     /// The leader that created the configuration entry.
     leader: LeaderId,
     /// The sets of voters. A joint configuration has several, which may take more than one event to report.
@@ -38,9 +38,9 @@ struct Configuration {
     appended: HostSet,
 }
 
-impl Configuration {
+impl ConfigurationEntry {
     /// Merges another node's or a later `report` of the same entry into this one.
-    fn merge(&mut self, report: Configuration) {
+    fn merge(&mut self, report: ConfigurationEntry) {
         for set in report.voters {
             if !self.voters.contains(&set) {
                 self.voters.push(set);
@@ -66,7 +66,7 @@ struct MissingQuorum {
 #[derive(Default)]
 pub(crate) struct CommitQuorum {
     /// The configurations, by the index of their entry.
-    configurations: BTreeMap<u64, Vec<Configuration>>,
+    configurations: BTreeMap<u64, Vec<ConfigurationEntry>>,
     hosts: HostSet,
     /// The entry that each node applied last.
     applied: LiteMap<HostId, LogPosition>,
@@ -81,7 +81,7 @@ pub(crate) struct CommitQuorum {
 
 impl CommitQuorum {
     /// Returns the nodes whose disk satisfies `condition`, or did so before it was wiped.
-    fn nodes_where(&self, cluster: &ClusterState, condition: impl Fn(&ReplicaState) -> bool) -> HostSet {
+    fn nodes_where(&self, cluster: &ReplicaSet, condition: impl Fn(&ReplicaState) -> bool) -> HostSet {
         let current = self.hosts.iter().map(|host| (host, cluster.node(host)));
         let wiped = self.wiped.iter().map(|(host, replica)| (*host, replica));
         current
@@ -92,10 +92,10 @@ impl CommitQuorum {
     }
 
     /// Returns the newest configuration in the log or snapshot of `host`, and its index.
-    fn active_configuration(&self, host: HostId, cluster: &ClusterState) -> Option<(u64, &Configuration)> {
+    fn active_configuration(&self, host: HostId, cluster: &ReplicaSet) -> Option<(u64, &ConfigurationEntry)> {
         let node = cluster.node(host);
         self.configurations.iter().rev().find_map(|(index, candidates)| {
-            let is_active = |known: &&Configuration| match node.leader_at(*index) {
+            let is_active = |known: &&ConfigurationEntry| match node.leader_at(*index) {
                 Some(own) => own == known.leader && known.applied.is_none_or(|nodes| nodes.contains(host)),
                 // The initial configuration may have no log entry.
                 None if *index == 0 || known.appended.contains(host) => true,
@@ -109,15 +109,15 @@ impl CommitQuorum {
     }
 
     /// Returns the quorum that the entry at `at` lacks in the active configuration of `host`, if it lacks one.
-    fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<MissingQuorum> {
-        let (_, Configuration { voters, .. }) = self.active_configuration(host, cluster)?;
+    fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ReplicaSet) -> Option<MissingQuorum> {
+        let (_, ConfigurationEntry { voters, .. }) = self.active_configuration(host, cluster)?;
         let holders = self.nodes_where(cluster, |replica| replica.holds(at));
         let voters = find_without_majority(voters, holders)?;
         Some(MissingQuorum { holders, voters })
     }
 
     /// If `host` is a leader, returns the last entry of its term that a quorum holds.
-    fn last_committable(&self, host: HostId, cluster: &ClusterState) -> Option<LogPosition> {
+    fn last_committable(&self, host: HostId, cluster: &ReplicaSet) -> Option<LogPosition> {
         let node = cluster.node(host);
         let leader = node.elected_leader().filter(|leader| leader.node == host)?;
         self.active_configuration(host, cluster)?;
@@ -132,7 +132,7 @@ impl CommitQuorum {
         // A node that activates configurations on append reports them before it applies them.
         let host_set = HostSet::singleton(host);
         let is_applied = self.applied.get(&host) == Some(&at);
-        let report = Configuration {
+        let report = ConfigurationEntry {
             leader: at.into(),
             voters,
             applied: is_applied.then_some(host_set),
@@ -164,7 +164,7 @@ impl CommitQuorum {
     }
 
     /// Records a vote, and checks the election if the node saved the vote as its winner.
-    fn observe_vote(&mut self, event: &Event, vote: SavedVote, before: &ClusterState) -> Option<Violation> {
+    fn observe_vote(&mut self, event: &Event, vote: SavedVote, before: &ReplicaSet) -> Option<Violation> {
         if let Some(at) = self.last_committable(event.host, before) {
             self.committable.insert(event.host, at);
         }
@@ -178,7 +178,7 @@ impl CommitQuorum {
     }
 
     /// Checks that a node that is the first to commit up to `upto` may do so.
-    fn check_commit(&self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+    fn check_commit(&self, event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
         let is_already_committed = before.last_committed().is_some_and(|known| known.index >= upto.index);
         if is_already_committed {
             return None;
@@ -213,7 +213,7 @@ impl CommitQuorum {
 }
 
 impl Property for CommitQuorum {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         self.hosts.insert(event.host);
 
         match event.kind {

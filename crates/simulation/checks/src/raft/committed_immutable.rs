@@ -21,12 +21,12 @@
 //!   precede it.
 
 use super::replicas::CommittedEntry;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 
-/// Checker for the immutability of the committed entries tracked in [`ClusterState`].
+/// Checker for the immutability of the committed entries tracked in [`ReplicaSet`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
     uncovered: LiteMap<HostId, Truncation>,
@@ -65,7 +65,7 @@ impl CommittedImmutable {
 
     /// Returns a violation if the node truncates entries that it knows to be committed. If only other nodes know that,
     /// the violation is kept until the node's next events show whether a snapshot covers the entries.
-    fn observe_truncation(&mut self, event: &Event, from: u64, before: &ClusterState) -> Option<Violation> {
+    fn observe_truncation(&mut self, event: &Event, from: u64, before: &ReplicaSet) -> Option<Violation> {
         let (last, violation) = check_removal(event, before, from, LogAction::Truncate)?;
         if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
             return Some(violation);
@@ -83,7 +83,7 @@ impl CommittedImmutable {
 }
 
 impl Property for CommittedImmutable {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         if let Some(violation) = self.check_pending_truncation(event) {
             return Some(violation);
         }
@@ -120,21 +120,21 @@ impl Property for CommittedImmutable {
 }
 
 /// Returns whether the log of `host` may differ from the committed entries at index `from` or later.
-fn may_conflict_with_committed(cluster: &ClusterState, host: HostId, from: u64) -> bool {
+fn may_conflict_with_committed(cluster: &ReplicaSet, host: HostId, from: u64) -> bool {
     let node = cluster.node(host);
     cluster.committed.range(from..).any(|(index, known)| {
         node.may_hold(*index) || node.log.get(index).is_some_and(|held| held.leader != known.leader)
     })
 }
 
-fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: LogAction) -> Option<Violation> {
+fn check_snapshot_end(event: &Event, before: &ReplicaSet, upto: LogPosition, action: LogAction) -> Option<Violation> {
     check_same_entry(event, before, upto, None, action)
 }
 
 /// Returns a violation if an entry other than the one at `at` is known to be committed at its index.
 fn check_same_entry(
     event: &Event,
-    before: &ClusterState,
+    before: &ReplicaSet,
     at: LogPosition,
     payload: Option<u64>,
     action: LogAction,
@@ -161,7 +161,7 @@ fn check_same_entry(
 
 /// Returns the committed entries from index `from` onwards that `host` holds and must keep, with their indices.
 fn protected_entries(
-    cluster: &ClusterState,
+    cluster: &ReplicaSet,
     host: HostId,
     from: u64,
 ) -> impl DoubleEndedIterator<Item = (u64, &CommittedEntry)> {
@@ -179,7 +179,7 @@ fn protected_entries(
 
 /// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
 /// violation.
-fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAction) -> Option<(u64, Violation)> {
+fn check_removal(event: &Event, before: &ReplicaSet, from: u64, action: LogAction) -> Option<(u64, Violation)> {
     let mut removed = protected_entries(before, event.host, from);
     let (first_index, known) = removed.next()?;
     let last_index = removed.next_back().map_or(first_index, |(index, _)| index);

@@ -1,7 +1,7 @@
 //! A leader does not commit an entry of an earlier term by counting its replicas, because a later leader could still
 //! overwrite that entry (Raft paper, section 5.4.2 and figure 8).
 
-use super::{ClusterState, LeaderId, violation};
+use super::{LeaderId, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, LogPosition};
 
@@ -11,7 +11,7 @@ pub(super) const CURRENT_TERM_RULE: &str = "a leader commits entries of earlier 
                                             and figure 8)";
 
 /// Checks that a leader that is the first to commit up to `upto` does not end its commit at an earlier term's entry.
-pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+pub(super) fn check(event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
     let leader = before.node(event.host).elected_leader()?;
     // No leader creates an entry in term 0, such as openraft's first configuration.
     let has_term = upto.term != 0;

@@ -8,7 +8,7 @@
 //! determines all earlier ones, and thus the configuration.
 
 use super::replicas::ReplicaState;
-use super::{ClusterState, LeaderId, violation};
+use super::{LeaderId, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{EventKind, HostId, HostSet, LogPosition, Trace};
 use std::cell::LazyCell;
@@ -29,7 +29,7 @@ impl LogTree {
     /// Collects every stored entry and configuration, and the entry from which each leader continued the log.
     fn from_trace(trace: &Trace) -> LogTree {
         let mut tree = LogTree::default();
-        let mut cluster = ClusterState::default();
+        let mut cluster = ReplicaSet::default();
 
         for event in &trace.events {
             match event.kind {

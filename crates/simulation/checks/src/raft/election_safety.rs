@@ -14,7 +14,7 @@
 //! and a delayed candidate may win after a higher one.
 
 use super::replicas::SavedVote;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
@@ -115,7 +115,7 @@ impl ElectionSafety {
 
 /// Checks that a node that starts to act as the leader of `term` has not accepted another leader of this or a later
 /// term.
-fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<Violation> {
+fn check_leader_role(event: &Event, term: u64, before: &ReplicaSet) -> Option<Violation> {
     let node = before.node(event.host);
     let accepted = node.elected_leader()?;
     if accepted.node == event.host || accepted.term < term || node.log.is_empty() {
@@ -137,7 +137,7 @@ fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<
 }
 
 impl Property for ElectionSafety {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         match event.kind {
             EventKind::Role {
                 role: Role::Leader,

@@ -5,7 +5,7 @@
 //! replicas diverge if one of them loses a session. After a restart, a node may reapply entries whose effects it had
 //! not persisted.
 
-use super::{ClusterState, Property, violation};
+use super::{Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
@@ -19,7 +19,7 @@ pub(crate) struct ExactlyOnce {
 }
 
 impl Property for ExactlyOnce {
-    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ReplicaSet) -> Option<Violation> {
         let EventKind::Apply {
             request_id,
             entry: Some(at),

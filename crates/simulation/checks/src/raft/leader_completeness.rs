@@ -9,7 +9,7 @@
 //! never reports a false one.
 
 use super::replicas::CommittedEntry;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ pub(crate) struct LeaderCompleteness {
 }
 
 impl Property for LeaderCompleteness {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         // A node wins an election when it first saves a committed vote for itself.
         let EventKind::Vote {
             term,
@@ -55,7 +55,7 @@ impl Property for LeaderCompleteness {
 }
 
 /// Returns the first entry that was committed under a lower leader ID and that `leader` lacks, with its index.
-fn find_missing_entry(leader: LeaderId, cluster: &ClusterState) -> Option<(&u64, &CommittedEntry)> {
+fn find_missing_entry(leader: LeaderId, cluster: &ReplicaSet) -> Option<(&u64, &CommittedEntry)> {
     let winner = cluster.node(leader.node);
     let lacks = |index: u64, entry: &CommittedEntry| match winner.log.get(&index) {
         Some(held) => held.leader != entry.leader,

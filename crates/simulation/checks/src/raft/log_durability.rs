@@ -8,7 +8,7 @@
 //! an entry from an older leader. A process must also make the recovered log durable before it continues.
 
 use super::replicas::{ReplicaState, format_entry};
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
@@ -21,7 +21,7 @@ pub(crate) struct LogDurability {
 }
 
 impl Property for LogDurability {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         let node = before.node(event.host);
         match event.kind {
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {

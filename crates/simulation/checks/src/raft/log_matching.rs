@@ -5,7 +5,7 @@
 //! the same payload, and their preceding entries must come from the same leader. This costs one lookup per append and
 //! avoids comparing whole logs.
 
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub(crate) struct LogMatching {
 }
 
 impl Property for LogMatching {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         match event.kind {
             EventKind::Append { at, payload, .. } => self.observe_append(event, at, payload, before),
             EventKind::SnapshotInstalled { upto: Some(upto), .. } | EventKind::Purge { upto } => {
@@ -46,7 +46,7 @@ impl LogMatching {
         event: &Event,
         at: LogPosition,
         payload: u64,
-        before: &ClusterState,
+        before: &ReplicaSet,
     ) -> Option<Violation> {
         let leader = LeaderId::from(at);
         let previous_leader = at
@@ -98,7 +98,7 @@ impl LogMatching {
 }
 
 /// Checks that the entries which remain after a snapshot follow its last entry (Raft paper, section 7).
-fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
     let log = &before.node(event.host).log;
     let stored_leader = log.get(&upto.index)?.leader;
     let matches_snapshot = stored_leader == LeaderId::from(upto);

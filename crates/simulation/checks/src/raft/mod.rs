@@ -18,7 +18,6 @@ mod leader_completeness;
 mod log_durability;
 mod log_matching;
 mod monotonic;
-mod node_summary;
 mod read_index;
 pub mod reconfiguration;
 mod replicas;
@@ -28,17 +27,16 @@ mod state_machine_safety;
 mod storage_contract;
 
 use super::{CheckName, Finding, Violation};
-use replicas::{ClusterState, LeaderId};
+use replicas::{LeaderId, ReplicaSet};
 use schism_trace::{Event, EventKind, HostId, Trace};
 use tiny_sort::stable::sort_by_key;
 
-pub use node_summary::{NodeSummary, StoredEntry, summarize_nodes};
 pub use reported::{ReportOptions, check_reported};
 
 /// A Raft property that is checked one event at a time.
 trait Property {
     /// Returns the violation that `event` causes, if any, given the cluster state just before it.
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation>;
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation>;
 }
 
 /// Checks all Raft invariants on a sorted trace, and returns at most one violation per property. Takes O(e log n) time
@@ -59,7 +57,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         Box::new(storage_contract::StorageContract),
     ];
 
-    let mut cluster = ClusterState::default();
+    let mut cluster = ReplicaSet::default();
     let mut violations = Vec::new();
     for event in trace.events.iter().filter(|event| is_raft_event(&event.kind)) {
         // A property is dropped after its first violation.

@@ -5,7 +5,7 @@
 //! indices may restart from the snapshot or from 0.
 
 use super::replicas::SavedVote;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId};
@@ -18,7 +18,7 @@ pub(crate) struct Monotonic {
 }
 
 impl Property for Monotonic {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         match event.kind {
             EventKind::Vote {
                 term,

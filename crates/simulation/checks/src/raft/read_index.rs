@@ -6,7 +6,7 @@
 //!
 //! Nodes that have never been leader are not checked, because they may offer explicitly stale reads.
 
-use super::{ClusterState, Property, violation};
+use super::{Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::kv::RequestId;
@@ -95,7 +95,7 @@ impl ReadIndex {
 }
 
 impl Property for ReadIndex {
-    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ReplicaSet) -> Option<Violation> {
         let node = event.host;
         match event.kind {
             EventKind::Invoke {

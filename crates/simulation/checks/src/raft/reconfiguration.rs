@@ -31,7 +31,7 @@ pub struct ReconfigurationReport {
 }
 
 /// A configuration, and the event in which it first appears.
-struct Configuration<'a> {
+struct NewConfiguration<'a> {
     event: &'a Event,
     voters: HostSet,
     members: HostSet,
@@ -80,7 +80,7 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
 }
 
 /// Returns the successive configurations. One counts only if its log position is higher than all before it.
-fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
+fn list_configurations(trace: &Trace) -> Vec<NewConfiguration<'_>> {
     let mut configurations = Vec::new();
     let mut latest: Option<LogPosition> = None;
 
@@ -95,7 +95,7 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
         {
             latest = Some(at);
             let voters = voters.union(joint);
-            configurations.push(Configuration {
+            configurations.push(NewConfiguration {
                 event,
                 voters,
                 members: voters.union(learners),
@@ -108,7 +108,7 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
 /// Checks that one member leads throughout `settled`.
 fn check_leader(
     leaders: &[LeaderTenure],
-    configuration: &Configuration,
+    configuration: &NewConfiguration,
     settled: &Range<ScenarioTime>,
 ) -> Option<Violation> {
     let is_current = |tenure: &&LeaderTenure| (tenure.from..tenure.until).contains(&settled.start);
@@ -131,7 +131,7 @@ fn check_leader(
 /// Checks that every member stores an entry within `limit` of the first append in `settled`.
 fn check_replication(
     trace: &Trace,
-    configuration: &Configuration,
+    configuration: &NewConfiguration,
     settled: &Range<ScenarioTime>,
     limit: Duration,
 ) -> Option<Violation> {
@@ -156,7 +156,7 @@ fn check_replication(
 }
 
 /// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
-fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<Violation> {
+fn check_promotions(trace: &Trace, configurations: &[NewConfiguration]) -> Option<Violation> {
     let mut commit_index_at_join = LiteMap::new_vec();
 
     for (old, new) in configurations.iter().zip(configurations.iter().skip(1)) {
@@ -212,7 +212,7 @@ fn commit_index(trace: &Trace, time: ScenarioTime) -> u64 {
     commits.max().unwrap_or(0)
 }
 
-impl Configuration<'_> {
+impl NewConfiguration<'_> {
     fn violation(&self, time: ScenarioTime, nodes: &[HostId], problem: Disruption) -> Violation {
         let finding = ReconfigurationViolation::Unsettled {
             members: self.members,

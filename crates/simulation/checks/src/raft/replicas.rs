@@ -91,7 +91,7 @@ pub(crate) struct ReplicaState {
     /// The last index of the log that the node recovered at its most recent start. The value is lowered when entries
     /// are truncated or overwritten. The recovered log may hold entries whose append was never recorded.
     pub recovered_index: Option<u64>,
-    /// The highest index that this node has contributed to [`ClusterState::committed`], across incarnations.
+    /// The highest index that this node has contributed to [`ReplicaSet::committed`], across incarnations.
     pub reported: u64,
 }
 
@@ -199,14 +199,14 @@ pub(crate) struct CommittedEntry {
 
 /// The state of all nodes, and the entries that any node knows to be committed.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ClusterState {
+pub(crate) struct ReplicaSet {
     nodes: Vec<ReplicaState>,
     empty_node: ReplicaState,
     /// Committed entries by index. The first report for an index is kept.
     pub committed: BTreeMap<u64, CommittedEntry>,
 }
 
-impl ClusterState {
+impl ReplicaSet {
     /// Returns the state of `host`.
     pub(crate) fn node(&self, host: HostId) -> &ReplicaState {
         self.nodes.get(host.index()).unwrap_or(&self.empty_node)
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn entries_already_reported_are_not_newly_committed() {
-        let mut cluster = ClusterState::default();
+        let mut cluster = ReplicaSet::default();
         let position = |index| at(TERM_1, N1, index);
         let steps = [
             (N1, append(position(1), 1)),

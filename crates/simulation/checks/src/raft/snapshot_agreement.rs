@@ -7,7 +7,7 @@
 //! Serialized snapshots may depend on the node or on hash map order, so the check compares only the content that the
 //! application provides for this purpose.
 
-use super::{ClusterState, Property, violation};
+use super::{Property, ReplicaSet, violation};
 use crate::finding::format_detail;
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, FieldDifference, HostId, LogPosition, StateDescriptions};
@@ -106,7 +106,7 @@ impl SnapshotAgreement<'_> {
 }
 
 impl Property for SnapshotAgreement<'_> {
-    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ReplicaSet) -> Option<Violation> {
         let state = ObservedState::from_event(event)?;
         let first = *self.seen.entry(state.last).or_insert(state);
         if first.content == state.content {

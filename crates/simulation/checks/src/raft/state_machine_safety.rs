@@ -9,7 +9,7 @@
 //! Snapshot contents are compared by the snapshot agreement check.
 
 use super::replicas::LogEntry;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use litemap::LiteMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
@@ -89,7 +89,7 @@ impl StateMachineSafety {
     }
 
     /// Checks that the node may start with a state machine at `upto`.
-    fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+    fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
         // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node
         // installs it only if it has not committed that position itself.
         let is_applied_anywhere = self.applied.contains_key(&upto.index);
@@ -120,7 +120,7 @@ impl StateMachineSafety {
 }
 
 impl Property for StateMachineSafety {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ReplicaSet) -> Option<Violation> {
         let machine = self.machines.entry(event.host).or_default();
         match event.kind {
             EventKind::ApplyEntry { at, payload, .. } => return self.observe_apply(event, at, payload),

@@ -7,7 +7,7 @@
 //! trace. The check is therefore available only for the built-in Raft store and for openraft applications.
 
 use super::replicas::format_entry;
-use super::{ClusterState, LeaderId, Property, violation};
+use super::{LeaderId, Property, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition, StorageCall, StorageItem};
 use std::fmt;
@@ -16,7 +16,7 @@ use std::fmt;
 pub(crate) struct StorageContract;
 
 impl Property for StorageContract {
-    fn observe(&mut self, event: &Event, _before: &ClusterState) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _before: &ReplicaSet) -> Option<Violation> {
         let EventKind::Misread {
             item,
             call,

@@ -1,12 +1,12 @@
 //! Extracts the times and features of a system from one of its measurements.
 
+use crate::cluster_state::{ClusterState, RolePeriod, leader_periods};
 use crate::verdict::outcome::CompletedRun;
 use schism_checks::history::Operation;
-use schism_checks::leader_tenures;
 use schism_faults::schedule::FaultKind;
 use schism_scenario::{Measurement, SystemProfile};
 use schism_trace::time::{DurationExt, ScenarioTime};
-use schism_trace::{EventKind, HostId, KeyScope, Role};
+use schism_trace::{EventKind, HostId, KeyScope};
 use std::time::Duration;
 use tiny_sort::stable::sort;
 
@@ -92,13 +92,6 @@ struct LeaderIsolation<'a> {
     until: ScenarioTime,
 }
 
-/// A claim of leadership by another node during the isolation.
-struct Election {
-    time: ScenarioTime,
-    node: HostId,
-    scope: KeyScope,
-}
-
 impl<'a> LeaderIsolation<'a> {
     fn find(run: &'a CompletedRun) -> Option<LeaderIsolation<'a>> {
         let (leader, from) = run.trace.events.iter().find_map(|event| match event.kind {
@@ -126,7 +119,7 @@ impl<'a> LeaderIsolation<'a> {
             .map(|write| write.end)
             .min();
         // Clients that the old leader still serves may never turn to the new one.
-        let first_election = elections.iter().map(|election| election.time).min();
+        let first_election = elections.iter().map(|election| election.from).min();
 
         let taken_over_at = first_promotion.or(first_write).or(first_election)?;
         Some(taken_over_at - self.from)
@@ -149,34 +142,21 @@ impl<'a> LeaderIsolation<'a> {
         operation.acknowledger().is_some_and(|by| by.node == self.leader)
     }
 
-    fn elections(&self) -> Vec<Election> {
-        let mut elections = Vec::new();
-        for event in &self.run.trace.events {
-            if let EventKind::Role { role, scope, .. } = event.kind
-                && role == Role::Leader
-                && event.host != self.leader
-                && (self.from..self.until).contains(&event.time)
-            {
-                elections.push(Election {
-                    time: event.time,
-                    node: event.host,
-                    scope,
-                });
-            }
-        }
+    /// Returns the claims of leadership by other nodes during the isolation.
+    fn elections(&self) -> Vec<RolePeriod> {
+        let mut elections = leader_periods(&self.run.trace);
+        elections.retain(|period| period.node != self.leader && (self.from..self.until).contains(&period.from));
         elections
     }
 
     /// Returns the first time at which a node that led nothing when the isolation began became the leader of a shard.
-    fn first_promotion(&self, elections: &[Election]) -> Option<ScenarioTime> {
-        let mut tenures = leader_tenures::tenures(&self.run.trace);
-        tenures.retain(|tenure| (tenure.from..tenure.until).contains(&self.from));
-        let was_leader = |node| tenures.iter().any(|tenure| tenure.node == node);
+    fn first_promotion(&self, elections: &[RolePeriod]) -> Option<ScenarioTime> {
+        let earlier_leaders = ClusterState::at(&self.run.trace, self.from).leaders();
 
         elections
             .iter()
-            .filter(|election| matches!(election.scope, KeyScope::Shard(_)) && !was_leader(election.node))
-            .map(|election| election.time)
+            .filter(|election| matches!(election.scope, KeyScope::Shard(_)) && !earlier_leaders.contains(election.node))
+            .map(|election| election.from)
             .min()
     }
 }

@@ -4,9 +4,10 @@ use super::evidence::{EvidenceSection, JournaledRun};
 use super::limits::Limits;
 use schism_checks::{Certificate, CheckName, Violation};
 use schism_node_protocol::{EventJournal, abbreviate};
+use schism_run::cluster_state::role_periods;
 use schism_run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
+use schism_trace::Role;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, Role};
 use serde::{Deserialize, Serialize};
 
 /// The reason why a run did not pass. The two timeouts depend on the machine. Every other reason depends only on the
@@ -279,13 +280,8 @@ fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
         return None;
     }
 
-    let count_changes_to = |wanted: Role| {
-        run.trace
-            .events
-            .iter()
-            .filter(|event| matches!(event.kind, EventKind::Role { role, .. } if role == wanted))
-            .count()
-    };
+    let periods = role_periods(&run.trace);
+    let count_changes_to = |role: Role| periods.iter().filter(|period| period.role == role).count();
     let campaigns = count_changes_to(Role::Candidate);
     if campaigns > 0 && count_changes_to(Role::Leader) == 0 {
         let message = format!("nodes became candidates {campaigns} times, but none was elected");

@@ -1,7 +1,8 @@
 //! The limits of a trial on what a program may use in one run. They do not depend on the machine.
 
+use schism_run::cluster_state::leader_periods;
 use schism_trace::time::{DurationExt, ScenarioTime};
-use schism_trace::{EventKind, HostId, Role, Trace};
+use schism_trace::{EventKind, HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,6 +51,7 @@ impl Usage {
     fn measure(trace: &Trace, bytes_between_nodes: u64) -> Usage {
         let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
         let mut usage = Usage {
+            leader_terms: leader_periods(trace).iter().map(|period| period.term).collect(),
             bytes: bytes_between_nodes,
             ..Usage::default()
         };
@@ -59,13 +61,6 @@ impl Usage {
             usage.longest_outage = usage.longest_outage.max(event.time - last_served);
             match event.kind {
                 EventKind::Ok { .. } => last_served = event.time,
-                EventKind::Role {
-                    role: Role::Leader,
-                    term,
-                    ..
-                } => {
-                    usage.leader_terms.insert(term);
-                }
                 EventKind::Append { at, .. } => usage.last_log_index = usage.last_log_index.max(at.index),
                 EventKind::Send { .. } if !is_node(event.host) => usage.client_requests += 1,
                 EventKind::Send { to, .. } if is_node(to) => usage.messages += 1,

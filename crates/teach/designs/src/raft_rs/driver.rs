@@ -1,7 +1,7 @@
 //! Starts raft-rs from the state on disk, passes it the inputs of the node's event loop, and tracks client requests.
 
 use super::datagram_link::DatagramLink;
-use super::durable_state::{Disk, Machine, NodeState};
+use super::durable_state::{Disk, Machine, StoredState};
 use super::membership_changes::MembershipChanges;
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
@@ -66,7 +66,7 @@ impl RaftRsDriver {
         link: Option<Rc<DatagramLink>>,
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
         let storage = config.bootstrap[&host.id()].open_storage(|bootstrap| {
-            let initial = || NodeState {
+            let initial = || StoredState {
                 disk: Disk {
                     is_joining: bootstrap == Bootstrap::ExistingCluster,
                     ..Disk::default()
@@ -79,7 +79,7 @@ impl RaftRsDriver {
             SimHost::new(host.clone()).open_probed_storage(JOURNAL_SLACK_BYTES, initial)
         })?;
 
-        let NodeState { disk, machine } = storage.read().clone();
+        let StoredState { disk, machine } = storage.read().clone();
         let state = RaftRsStorage {
             disk: Arc::new(Mutex::new(disk)),
             machine: Arc::new(Mutex::new(machine)),

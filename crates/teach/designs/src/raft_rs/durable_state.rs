@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// Everything on the disk.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct NodeState {
+pub(crate) struct StoredState {
     pub disk: Disk,
     pub machine: Machine,
 }
@@ -92,7 +92,7 @@ pub(crate) fn describe_machine(host: &Host, data: &[u8]) -> u64 {
     })
 }
 
-/// A change to a [`NodeState`].
+/// A change to a [`StoredState`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Change {
     /// The node has caught up.
@@ -111,12 +111,12 @@ pub(crate) enum Change {
     Snapshot(StoredSnapshot),
 }
 
-impl DurableState for NodeState {
+impl DurableState for StoredState {
     const FORMAT: &'static str = "schism raft-rs storage 2";
     type Change = Change;
 
     fn apply(&mut self, change: Change) {
-        let NodeState { disk, machine } = self;
+        let StoredState { disk, machine } = self;
         match change {
             Change::Joined => disk.is_joining = false,
             Change::Vote(vote) => disk.vote = Some(vote),
@@ -137,7 +137,7 @@ impl DurableState for NodeState {
     }
 }
 
-impl ProbedState for NodeState {
+impl ProbedState for StoredState {
     fn outline(&self) -> LogOutline {
         let vote = self.disk.vote.unwrap_or_default();
         let snapshot = self.disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);

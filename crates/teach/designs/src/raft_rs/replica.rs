@@ -2,7 +2,7 @@
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
 use super::datagram_link::DatagramLink;
-use super::durable_state::{Change, Disk, Machine, NodeState, StoredSnapshot};
+use super::durable_state::{Change, Disk, Machine, StoredSnapshot, StoredState};
 use super::message_codec::{self, LeadersByTerm};
 use super::peer_mailbox::{Mailbox, MessageClass, OutgoingMessage, ResponseBatch};
 use super::storage::{EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, Vote};
@@ -43,7 +43,7 @@ pub(crate) struct Replica {
     host: Host,
     pub raw: RawNode<RaftRsStorage>,
     pub state: RaftRsStorage,
-    storage: Storage<SimHost, NodeState>,
+    storage: Storage<SimHost, StoredState>,
     link: Option<Rc<DatagramLink>>,
     variant: RaftRsVariant,
     leaders: LeadersByTerm,
@@ -93,7 +93,7 @@ impl Replica {
         host: &Host,
         node_config: &RaftRsNodeConfig,
         state: RaftRsStorage,
-        storage: Storage<SimHost, NodeState>,
+        storage: Storage<SimHost, StoredState>,
         link: Option<Rc<DatagramLink>>,
     ) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;

@@ -1,15 +1,12 @@
 //! The winners and votes of the elections in a trace.
 
-use schism_trace::{EventKind, HostId, Role, Trace};
+use schism_run::cluster_state::leader_periods;
+use schism_trace::{EventKind, HostId, Trace};
 
 /// Returns the node that became leader of `term`, if any.
 pub(super) fn leader_of(trace: &Trace, term: u64) -> Option<HostId> {
-    let is_win = |kind: EventKind| matches!(kind, EventKind::Role { role: Role::Leader, term: won, .. } if won == term);
-    trace
-        .events
-        .iter()
-        .find(|event| is_win(event.kind))
-        .map(|event| event.host)
+    let first_win = leader_periods(trace).into_iter().find(|period| period.term == term)?;
+    Some(first_win.node)
 }
 
 /// Returns the number of nodes that voted for node number `candidate` in `term`, including the candidate itself.

@@ -9,8 +9,8 @@ use crate::predictions::{Measurement, Predictions};
 use crate::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript, START_MS};
 use crate::replication_helpers::{indicator, majority};
 use schism_designs::RAFT_PAPER_FIGURE_8;
-use schism_report::slides::RunState;
 use schism_run::RunError;
+use schism_run::cluster_state::ClusterState;
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
@@ -147,9 +147,10 @@ impl LessonModel for RaftFigure8 {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let n1 = &RunState::at(&run.trace, ScenarioTime::from_millis(CRASH_MS)).nodes[0];
+            let at_crash = ClusterState::at(&run.trace, ScenarioTime::from_millis(CRASH_MS));
+            let n1 = at_crash.node(HostId(1));
             vec![
-                Measurement::new(COMMIT_INDEX, n1.commit_index as f64),
+                Measurement::new(COMMIT_INDEX, n1.last_commit_index as f64),
                 Measurement::new(N5_ELECTED, indicator(leader_of(&run.trace, 5) == Some(HostId(5)))),
                 Measurement::new(LOST, run.outcome.lost_acked_writes as f64),
             ]

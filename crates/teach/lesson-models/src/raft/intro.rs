@@ -7,8 +7,8 @@ use crate::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::predictions::{Measurement, Predictions};
 use crate::raft_script::{LOCAL_MS, RaftScript};
 use crate::replication_helpers::{indicator, majority};
-use schism_report::slides::RunState;
 use schism_run::RunError;
+use schism_run::cluster_state::ClusterState;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +72,8 @@ impl LessonModel for RaftIntro {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let n2 = &RunState::at(&run.trace, ScenarioTime::from_millis(END_MS)).nodes[1];
+            let at_end = ClusterState::at(&run.trace, ScenarioTime::from_millis(END_MS));
+            let n2 = &at_end.nodes()[1];
             // The no-op and the write are both from term 1.
             let has_write = n2.log_terms().starts_with(&[1, 1]);
             vec![

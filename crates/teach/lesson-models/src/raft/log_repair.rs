@@ -8,8 +8,8 @@ use crate::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::predictions::{Measurement, Predictions};
 use crate::raft_script::{ELECTED_MS, RaftScript, START_MS};
 use crate::replication_helpers::{indicator, majority};
-use schism_report::slides::{NodeState, RunState};
 use schism_run::RunError;
+use schism_run::cluster_state::{ClusterState, NodeState};
 use serde::{Deserialize, Serialize};
 
 const VARIANT: &str = "term-8";
@@ -220,16 +220,19 @@ impl LessonModel for RaftLogRepair {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let script = self.script();
         run_script(self, setup, |run| {
-            let before = RunState::at(&run.trace, script.question_time()).nodes;
-            let after = RunState::at(&run.trace, script.end()).nodes;
+            let before = ClusterState::at(&run.trace, script.question_time());
+            let after = ClusterState::at(&run.trace, script.end());
 
-            let is_figure_7 = before.iter().map(NodeState::log_terms).eq(FIGURE_7);
+            let is_figure_7 = before.nodes().iter().map(NodeState::log_terms).eq(FIGURE_7);
             let mut measured = vec![
                 Measurement::new(IS_FIGURE_7, indicator(is_figure_7)),
                 Measurement::new(VOTES, count_votes(&run.trace, 8, self.candidate)),
             ];
             for (claim, node) in DELETED {
-                let deleted = divergent_entries(&before[node - 1].log_terms(), &after[node - 1].log_terms());
+                let deleted = divergent_entries(
+                    &before.nodes()[node - 1].log_terms(),
+                    &after.nodes()[node - 1].log_terms(),
+                );
                 measured.push(Measurement::new(claim, deleted as f64));
             }
             measured

@@ -7,8 +7,8 @@ use crate::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::predictions::{Measurement, Predictions};
 use crate::raft_script::{LOCAL_MS, RaftScript, START_MS};
 use crate::replication_helpers::majority;
-use schism_report::slides::RunState;
 use schism_run::RunError;
+use schism_run::cluster_state::ClusterState;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, Trace};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ fn follower_commit_index(trace: &Trace) -> Option<u64> {
     let mut events = trace.events.iter();
     let commit = events.find(|event| matches!(event.kind, EventKind::Commit { upto } if upto.index == INDEX))?;
     let committed_at = commit.time.round_up(Duration::from_millis(1));
-    Some(RunState::at(trace, committed_at).nodes[1].commit_index)
+    Some(ClusterState::at(trace, committed_at).nodes()[1].last_commit_index)
 }
 
 describe_model!(RaftReplication, "raft-replication");
@@ -103,12 +103,15 @@ impl LessonModel for RaftReplication {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let when_healed = RunState::at(&run.trace, ScenarioTime::from_millis(HEALED_MS)).nodes;
-            let at_end = RunState::at(&run.trace, ScenarioTime::from_millis(END_MS)).nodes;
-            let copies = at_end.iter().filter(|state| state.log_terms().len() as u64 >= INDEX);
+            let when_healed = ClusterState::at(&run.trace, ScenarioTime::from_millis(HEALED_MS));
+            let at_end = ClusterState::at(&run.trace, ScenarioTime::from_millis(END_MS));
+            let copies = at_end
+                .nodes()
+                .iter()
+                .filter(|state| state.log_terms().len() as u64 >= INDEX);
 
             vec![
-                Measurement::new(LEADER_COMMIT, when_healed[0].commit_index as f64),
+                Measurement::new(LEADER_COMMIT, when_healed.nodes()[0].last_commit_index as f64),
                 Measurement::new(
                     FOLLOWER_COMMIT,
                     follower_commit_index(&run.trace).map_or(f64::NAN, |index| index as f64),

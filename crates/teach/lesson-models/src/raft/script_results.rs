@@ -4,7 +4,7 @@ use crate::evidence_tables::EvidenceTable;
 use crate::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::predictions::Measurement;
 use crate::replication_helpers::request_spans;
-use schism_report::slides::RunState;
+use schism_run::cluster_state::ClusterState;
 use schism_run::{CompletedRun, RunError};
 use schism_trace::Trace;
 use schism_trace::time::ScenarioTime;
@@ -30,7 +30,7 @@ pub(super) fn run_script(
 }
 
 fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
-    let states = RunState::at(trace, time).nodes;
+    let cluster = ClusterState::at(trace, time);
     let title = format!(
         "the nodes at {:.2} s, with the term of each log entry",
         time.as_secs_f64()
@@ -38,21 +38,21 @@ fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
 
     // One column per log index, headed "log 1", "2", "3" and so on.
-    let length = states.iter().map(|state| state.log_terms().len()).max().unwrap_or(0);
+    let length = cluster.nodes().iter().map(|state| state.log().len()).max().unwrap_or(0);
     for index in 1..=length {
         let column = if index == 1 { "log 1".into() } else { index.to_string() };
         table.header.push(column);
     }
 
-    for (node, state) in trace.node_ids().zip(states) {
-        let vote = state.voted_for.map_or("-".into(), |candidate| candidate.to_string());
+    for (node, state) in cluster.iter() {
+        let vote = state.voted_for().map_or("-".into(), |candidate| candidate.to_string());
 
         let cells = [
             node.to_string(),
             state.role_name().into(),
             state.term.to_string(),
             vote,
-            state.commit_index.to_string(),
+            state.last_commit_index.to_string(),
         ];
         let terms = state.log_terms();
         let log = (0..length).map(|index| terms.get(index).map_or(String::new(), u64::to_string));

@@ -1,7 +1,7 @@
 //! The role and the sales of each server, read from the events of a run in progress.
 
 use super::purchase_ledger::SeatRequest;
-use schism_report::slides::NodeState;
+use schism_run::cluster_state::NodeState;
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ impl Server {
     }
 
     pub(crate) fn is_committed(&self, sale: &StoredSale) -> bool {
-        sale.index.is_none_or(|index| index <= self.node.commit_index)
+        sale.index.is_none_or(|index| index <= self.node.last_commit_index)
     }
 
     pub fn stores(&self, request: SeatRequest) -> bool {
@@ -50,7 +50,7 @@ impl Server {
     }
 
     fn apply(&mut self, event: EventKind, purchases: &BTreeMap<RequestId, SeatRequest>) {
-        self.node.apply(event);
+        self.node.apply(&event);
 
         match event {
             EventKind::Append {

@@ -1,6 +1,6 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
-use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
+use super::leadership::{MIN_DURATION_S, describe_occurrence, has_two_writers};
 use schism_checks::leader_tenures::{acks_during_overlaps, overlaps};
 use schism_checks::{CheckName, Verdict, format_seconds};
 use schism_report::availability::{
@@ -9,6 +9,7 @@ use schism_report::availability::{
 use schism_report::compare::{has_expectation, unmet_expectations};
 use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_name, wrap_text};
 use schism_report::text_table::{Column, TextCell, format_rows};
+use schism_run::cluster_state::reports_roles;
 use schism_run::{CompletedRun, PropertyStatus, WriteOutage};
 use std::time::Duration;
 
@@ -226,7 +227,7 @@ impl Table<'_> {
             property_cell(run, CheckName::Convergence)
         });
 
-        if self.runs.iter().any(has_roles) {
+        if self.runs.iter().any(|run| reports_roles(&run.trace)) {
             self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
             self.add_row("two nodes claiming to lead", leader_overlap_cell);
             self.add_row("  requests served by them", overlap_acks_cell);

@@ -2,16 +2,9 @@
 
 use schism_checks::CheckName;
 use schism_run::CompletedRun;
-use schism_trace::EventKind;
 
 /// The shortest duration that does not round to `0.0 s`.
 pub(super) const MIN_DURATION_S: f64 = 0.05;
-
-/// Returns `true` if a node has reported a role. Otherwise, the run has no leaders to count.
-pub(super) fn has_roles(run: &CompletedRun) -> bool {
-    let mut events = run.trace.events.iter();
-    events.any(|event| matches!(event.kind, EventKind::Role { .. }))
-}
 
 /// Returns whether two leaders both acknowledged writes.
 pub(super) fn has_two_writers(run: &CompletedRun) -> bool {

@@ -7,10 +7,11 @@
 use schism_checks::history::{Operation, OperationStatus};
 use schism_report::event_format::format_event;
 use schism_run::CompletedRun;
+use schism_run::cluster_state::{RolePeriod, role_periods};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The thread IDs within a host's process. A client's thread ID is `FIRST_CLIENT_TID` plus the client's number.
@@ -30,7 +31,7 @@ const MESSAGE_SLICE: Duration = Duration::from_micros(200);
 pub fn to_perfetto(run: &CompletedRun) -> String {
     let trace = &run.trace;
     let mut slices = host_metadata(&trace.names);
-    slices.extend(role_slices(run));
+    slices.extend(role_periods(trace).iter().map(role_slice));
 
     let ever_delivered: BTreeSet<MessageId> = trace
         .events
@@ -76,69 +77,24 @@ fn slice(name: String, host: HostId, tid: u32, from: ScenarioTime, duration: Dur
     })
 }
 
-/// A role that a node has held in one shard since `from`.
-struct HeldRole {
-    host: HostId,
-    scope: KeyScope,
-    role: Role,
-    term: u64,
-    from: ScenarioTime,
-}
+fn role_slice(period: &RolePeriod) -> Value {
+    let role = match period.role {
+        Role::Leader => "leader",
+        Role::Candidate => "candidate",
+        Role::Follower => "follower",
+    };
+    let suffix = match period.scope {
+        KeyScope::All => String::new(),
+        KeyScope::Shard(shard) => format!(" of shard {shard}"),
+    };
+    let name = format!("{role}{suffix}, term {}", period.term);
 
-impl HeldRole {
-    fn slice_until(&self, until: ScenarioTime) -> Value {
-        let role = match self.role {
-            Role::Leader => "leader",
-            Role::Candidate => "candidate",
-            Role::Follower => "follower",
-        };
-        let suffix = match self.scope {
-            KeyScope::All => String::new(),
-            KeyScope::Shard(shard) => format!(" of shard {shard}"),
-        };
-        let name = format!("{role}{suffix}, term {}", self.term);
-
-        // Slices in one thread must nest, so each shard gets its own thread.
-        let tid = match self.scope {
-            KeyScope::All => ROLE_TID,
-            KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
-        };
-        slice(name, self.host, tid, self.from, until - self.from)
-    }
-}
-
-/// Returns one slice for each role that a node held in each shard.
-fn role_slices(run: &CompletedRun) -> Vec<Value> {
-    let mut current: BTreeMap<(HostId, KeyScope), HeldRole> = BTreeMap::new();
-    let mut slices = Vec::new();
-    for event in &run.trace.events {
-        match event.kind {
-            EventKind::Role { role, scope, term } => {
-                let held = HeldRole {
-                    host: event.host,
-                    scope,
-                    role,
-                    term,
-                    from: event.time,
-                };
-                let previous = current.insert((event.host, scope), held);
-                if let Some(previous) = previous {
-                    slices.push(previous.slice_until(event.time));
-                }
-            }
-            EventKind::Crash => {
-                for held in current.values().filter(|held| held.host == event.host) {
-                    slices.push(held.slice_until(event.time));
-                }
-                current.retain(|_, held| held.host != event.host);
-            }
-            _ => {}
-        }
-    }
-
-    let end = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
-    slices.extend(current.values().map(|held| held.slice_until(end)));
-    slices
+    // Slices in one thread must nest, so each shard gets its own thread.
+    let tid = match period.scope {
+        KeyScope::All => ROLE_TID,
+        KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
+    };
+    slice(name, period.node, tid, period.from, period.until - period.from)
 }
 
 /// Converts a trace event to a Perfetto slice or instant event. For a delivered message, also adds a flow arrow from
@@ -174,7 +130,7 @@ fn event_slices(
             }
             slices
         }
-        // `role_slices` and `operation_slice` show these.
+        // `role_slice` and `operation_slice` show these.
         EventKind::Role { .. }
         | EventKind::Invoke { .. }
         | EventKind::Ok { .. }

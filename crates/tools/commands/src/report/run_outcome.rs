@@ -1,6 +1,6 @@
 //! The report of one run: its verdict and metrics.
 
-use super::leadership::{MIN_DURATION_S, describe_occurrence, has_roles, has_two_writers};
+use super::leadership::{MIN_DURATION_S, describe_occurrence, has_two_writers};
 use super::report_trait::Report;
 use schism_checks::history::text_escaping::escape_control_chars;
 use schism_checks::{CheckName, Verdict, format_seconds};
@@ -11,6 +11,7 @@ use schism_report::failure::{summarize_exit, write_failure, write_metric, write_
 use schism_report::terminal_style::{Highlight, pluralize};
 use schism_report::text::TextBuilder;
 use schism_report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
+use schism_run::cluster_state::reports_roles;
 use schism_run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, ServerMessages, WriteOutage};
 use schism_search::sweep::group_by_reason;
 use serde::{Serialize, Serializer};
@@ -72,7 +73,7 @@ fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     write_availability(run, text);
     write_requests(run, text);
 
-    if has_roles(run) {
+    if reports_roles(&run.trace) {
         write_metric(text, "leaders", describe_leaders(run));
     }
     let all_messages = format_message_counters(&outcome.counters);

@@ -1,13 +1,12 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
 use schism_checks::CheckName;
-use schism_checks::leader_tenures::{LeaderTenure, tenures};
 use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
 use schism_run::CompletedRun;
+use schism_run::cluster_state::{ClusterState, NodeState, leader_periods, reports_roles};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, KeyScope, Role};
+use schism_trace::{HostId, KeyScope, Role, Trace};
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 /// The width of the label column.
@@ -56,9 +55,9 @@ fn system_heading(system: &str, legend: &str, style: TerminalStyle) -> String {
     format!("{name}{separator}{legend}")
 }
 
-/// The state of a node. If several fall in one column, the greatest is shown.
+/// What the timeline shows of a node. If several fall in one column, the greatest is shown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum NodeState {
+enum NodeMark {
     Follower,
     Candidate,
     LeaderOfSomeKeys,
@@ -67,48 +66,55 @@ enum NodeState {
     Crashed,
 }
 
-impl NodeState {
-    const LEGEND_ORDER: [NodeState; 6] = [
-        NodeState::Leader,
-        NodeState::LeaderOfSomeKeys,
-        NodeState::Candidate,
-        NodeState::Follower,
-        NodeState::Crashed,
-        NodeState::Paused,
+impl NodeMark {
+    const LEGEND_ORDER: [NodeMark; 6] = [
+        NodeMark::Leader,
+        NodeMark::LeaderOfSomeKeys,
+        NodeMark::Candidate,
+        NodeMark::Follower,
+        NodeMark::Crashed,
+        NodeMark::Paused,
     ];
 
-    /// Returns the mark that the rows of `run` show for this state, and the mark's meaning.
+    /// Returns the mark of `node` in a run in which each of `shards` has had a leader.
+    fn of(node: &NodeState, shards: &BTreeSet<KeyScope>) -> NodeMark {
+        let leads = |scope| node.role_in(scope) == Some(Role::Leader);
+        match node.role() {
+            None => NodeMark::Crashed,
+            _ if node.process.is_paused => NodeMark::Paused,
+            Some(Role::Leader) if leads(KeyScope::All) || shards.iter().copied().all(leads) => NodeMark::Leader,
+            Some(Role::Leader) => NodeMark::LeaderOfSomeKeys,
+            Some(Role::Candidate) => NodeMark::Candidate,
+            Some(Role::Follower) => NodeMark::Follower,
+        }
+    }
+
+    /// Returns the character that the rows of `run` show for this mark, and its meaning.
     fn describe(self, run: &CompletedRun) -> (char, &'static str) {
         // The roles follow the system's own name. Raft and most other systems call them leader and follower.
         let has_primary = run.outcome.system.contains("primary");
-        let has_roles = || {
-            run.trace
-                .events
-                .iter()
-                .any(|event| matches!(event.kind, EventKind::Role { .. }))
-        };
 
         match self {
-            NodeState::Leader if has_primary => ('P', "primary"),
-            NodeState::Leader => ('L', "leader"),
-            NodeState::LeaderOfSomeKeys if has_primary => ('p', "primary of some keys"),
-            NodeState::LeaderOfSomeKeys => ('l', "leader of some keys"),
-            NodeState::Candidate => ('c', "candidate"),
-            NodeState::Crashed => ('x', "crashed"),
-            NodeState::Paused => ('~', "paused"),
-            NodeState::Follower if has_primary => ('.', "backup"),
-            NodeState::Follower if has_roles() => ('.', "follower"),
-            NodeState::Follower => ('.', "running"),
+            NodeMark::Leader if has_primary => ('P', "primary"),
+            NodeMark::Leader => ('L', "leader"),
+            NodeMark::LeaderOfSomeKeys if has_primary => ('p', "primary of some keys"),
+            NodeMark::LeaderOfSomeKeys => ('l', "leader of some keys"),
+            NodeMark::Candidate => ('c', "candidate"),
+            NodeMark::Crashed => ('x', "crashed"),
+            NodeMark::Paused => ('~', "paused"),
+            NodeMark::Follower if has_primary => ('.', "backup"),
+            NodeMark::Follower if reports_roles(&run.trace) => ('.', "follower"),
+            NodeMark::Follower => ('.', "running"),
         }
     }
 
     fn highlight(self) -> Highlight {
         match self {
-            NodeState::Leader => Highlight::Good,
-            NodeState::LeaderOfSomeKeys => Highlight::Strong,
-            NodeState::Crashed => Highlight::Bad,
-            NodeState::Paused | NodeState::Candidate => Highlight::Warn,
-            NodeState::Follower => Highlight::Dim,
+            NodeMark::Leader => Highlight::Good,
+            NodeMark::LeaderOfSomeKeys => Highlight::Strong,
+            NodeMark::Crashed => Highlight::Bad,
+            NodeMark::Paused | NodeMark::Candidate => Highlight::Warn,
+            NodeMark::Follower => Highlight::Dim,
         }
     }
 }
@@ -184,40 +190,35 @@ fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Ve
 
 /// Returns one row per node, and a legend of the marks that occur in the rows.
 fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec<String>, String) {
-    let tenures = tenures(&run.trace);
-    let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
     // Another run on the same scale may last longer.
     let end = run.trace.events.last().map_or(scale.end, |event| event.time);
     let end = run.outcome.ended_early_ms().map_or(end, ScenarioTime::from_millis);
     let last_column = scale.column(end);
 
     let mut rows = Vec::new();
-    let mut shown_states = BTreeSet::new();
-    for node in run.trace.node_ids() {
-        let mut states = StateRow::new(scale);
-        states.add_tenures(node, &tenures, &shards);
-        states.add_events(node, run);
-        let cells = &states.cells[..=last_column];
-        shown_states.extend(cells.iter().copied());
+    let mut shown_marks = BTreeSet::new();
+    for (node, marks) in run.trace.node_ids().zip(node_marks(&run.trace, scale)) {
+        let cells = &marks.cells[..=last_column];
+        shown_marks.extend(cells.iter().copied());
 
         let mut row = fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node)));
         for stretch in cells.chunk_by(|a, b| a == b) {
-            let state = stretch[0];
-            let (mark, _) = state.describe(run);
-            row += &style.paint(state.highlight(), &mark.to_string().repeat(stretch.len()));
+            let mark = stretch[0];
+            let (symbol, _) = mark.describe(run);
+            row += &style.paint(mark.highlight(), &symbol.to_string().repeat(stretch.len()));
         }
         rows.push(row);
     }
 
-    (rows, format_legend(&shown_states, run))
+    (rows, format_legend(&shown_marks, run))
 }
 
-fn format_legend(states: &BTreeSet<NodeState>, run: &CompletedRun) -> String {
-    let marks = NodeState::LEGEND_ORDER
+fn format_legend(shown: &BTreeSet<NodeMark>, run: &CompletedRun) -> String {
+    let marks = NodeMark::LEGEND_ORDER
         .into_iter()
-        .filter(|state| states.contains(state))
-        .map(|state| state.describe(run));
-    let legend: Vec<String> = marks.map(|(mark, meaning)| format!("{mark} {meaning}")).collect();
+        .filter(|mark| shown.contains(mark))
+        .map(|mark| mark.describe(run));
+    let legend: Vec<String> = marks.map(|(symbol, meaning)| format!("{symbol} {meaning}")).collect();
     format!("({})", legend.join("  "))
 }
 
@@ -226,108 +227,55 @@ fn site_of(run: &CompletedRun, node: HostId) -> &str {
     topology.site_index(node).map_or("", |site| &topology.sites[site].name)
 }
 
-/// The state of one node in each column.
-struct StateRow {
-    scale: TimeScale,
-    cells: [NodeState; AXIS_WIDTH],
+/// Returns the mark of each node in each column.
+fn node_marks(trace: &Trace, scale: TimeScale) -> Vec<MarkRow> {
+    let shards: BTreeSet<KeyScope> = leader_periods(trace).iter().map(|period| period.scope).collect();
+
+    let mut cluster = ClusterState::new(trace);
+    let mut rows: Vec<MarkRow> = trace.node_ids().map(|_| MarkRow::new()).collect();
+    for event in &trace.events {
+        if cluster.is_node(event.host) {
+            cluster.apply(event);
+            let mark = NodeMark::of(cluster.node(event.host), &shards);
+            rows[event.host.index() - 1].change_to(mark, scale.column(event.time));
+        }
+    }
+
+    for row in &mut rows {
+        row.extend_to(AXIS_WIDTH - 1);
+    }
+    rows
 }
 
-impl StateRow {
-    fn new(scale: TimeScale) -> StateRow {
-        StateRow {
-            scale,
-            cells: [NodeState::Follower; AXIS_WIDTH],
-        }
-    }
-
-    /// Marks the periods in which `node` leads some or all of `shards`.
-    fn add_tenures(&mut self, node: HostId, tenures: &[LeaderTenure], shards: &BTreeSet<KeyScope>) {
-        let tenures: Vec<&LeaderTenure> = tenures.iter().filter(|tenure| tenure.node == node).collect();
-        for tenure in &tenures {
-            let has_all_keys = tenure.scope == KeyScope::All || shards.len() == 1;
-            let state = if has_all_keys {
-                NodeState::Leader
-            } else {
-                NodeState::LeaderOfSomeKeys
-            };
-            self.fill(tenure.from, tenure.until, state);
-        }
-
-        if shards.len() > 1 && !shards.contains(&KeyScope::All) {
-            for period in periods_leading_all(shards, &tenures, ScenarioTime::ZERO..self.scale.end) {
-                self.fill(period.start, period.end, NodeState::Leader);
-            }
-        }
-    }
-
-    /// Marks the periods in which `node` is a candidate, crashed or paused.
-    fn add_events(&mut self, node: HostId, run: &CompletedRun) {
-        let mut candidate_since = None;
-        let mut crashed_since = None;
-        let mut paused_since = None;
-
-        for event in run.trace.events.iter().filter(|event| event.host == node) {
-            let time = event.time;
-            match event.kind {
-                EventKind::Role {
-                    role: Role::Candidate, ..
-                } => {
-                    candidate_since.get_or_insert(time);
-                }
-                EventKind::Role { .. } => self.end_period(&mut candidate_since, time, NodeState::Candidate),
-                EventKind::Crash => {
-                    self.end_period(&mut candidate_since, time, NodeState::Candidate);
-                    self.end_period(&mut paused_since, time, NodeState::Paused);
-                    crashed_since.get_or_insert(time);
-                }
-                EventKind::Start => self.end_period(&mut crashed_since, time, NodeState::Crashed),
-                EventKind::Pause => {
-                    paused_since.get_or_insert(time);
-                }
-                EventKind::Resume => self.end_period(&mut paused_since, time, NodeState::Paused),
-                _ => {}
-            }
-        }
-
-        let end = self.scale.end;
-        self.end_period(&mut candidate_since, end, NodeState::Candidate);
-        self.end_period(&mut crashed_since, end, NodeState::Crashed);
-        self.end_period(&mut paused_since, end, NodeState::Paused);
-    }
-
-    fn end_period(&mut self, since: &mut Option<ScenarioTime>, to: ScenarioTime, state: NodeState) {
-        if let Some(from) = since.take() {
-            self.fill(from, to, state);
-        }
-    }
-
-    fn fill(&mut self, from: ScenarioTime, to: ScenarioTime, state: NodeState) {
-        for cell in &mut self.cells[self.scale.column(from)..=self.scale.column(to)] {
-            *cell = state.max(*cell);
-        }
-    }
+/// The marks of one node, which are filled in from left to right.
+struct MarkRow {
+    cells: [NodeMark; AXIS_WIDTH],
+    /// The node's current mark, which it has had since `column`.
+    mark: NodeMark,
+    column: usize,
 }
 
-/// Returns the parts of `whole_run` in which a node with these `tenures` leads every one of `shards`.
-fn periods_leading_all(
-    shards: &BTreeSet<KeyScope>,
-    tenures: &[&LeaderTenure],
-    whole_run: Range<ScenarioTime>,
-) -> Vec<Range<ScenarioTime>> {
-    let mut periods = vec![whole_run];
-    for shard in shards {
-        let mut overlaps = Vec::new();
-        for tenure in tenures.iter().filter(|tenure| tenure.scope == *shard) {
-            for period in &periods {
-                let overlap = tenure.from.max(period.start)..tenure.until.min(period.end);
-                if !overlap.is_empty() {
-                    overlaps.push(overlap);
-                }
-            }
+impl MarkRow {
+    fn new() -> MarkRow {
+        MarkRow {
+            cells: [NodeMark::Follower; AXIS_WIDTH],
+            mark: NodeMark::Follower,
+            column: 0,
         }
-        periods = overlaps;
     }
-    periods
+
+    fn change_to(&mut self, mark: NodeMark, column: usize) {
+        self.extend_to(column);
+        self.mark = mark;
+    }
+
+    /// Continues the current mark up to and including `column`.
+    fn extend_to(&mut self, column: usize) {
+        for cell in &mut self.cells[self.column..=column] {
+            *cell = self.mark.max(*cell);
+        }
+        self.column = column;
+    }
 }
 
 /// Returns `true` if a violation of `check` occurs at a point in time, as opposed to over a period.

@@ -2,9 +2,9 @@
 
 use super::ViolationContext;
 use schism_checks::format_seconds;
-use schism_checks::raft::{NodeSummary, StoredEntry, summarize_nodes};
+use schism_run::cluster_state::{ClusterState, NodeState, ReportedEntry, ReportedVote, reports_log};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, HostSet, Role};
+use schism_trace::{EventKind, HostId, HostSet};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -28,11 +28,7 @@ impl LogTable {
     /// Returns the table for a violation, or `None` if the system records no log.
     pub(super) fn new(context: &ViolationContext) -> Option<LogTable> {
         let trace = &context.run.trace;
-        let records_log = trace
-            .events
-            .iter()
-            .any(|event| matches!(event.kind, EventKind::Append { .. }));
-        if !records_log {
+        if !reports_log(trace) {
             return None;
         }
 
@@ -71,7 +67,7 @@ struct NodeColumns<'a> {
 /// The state of a node on one of its disks.
 struct NodeColumn {
     id: HostId,
-    state: NodeSummary,
+    state: NodeState,
     disk: Disk,
 }
 
@@ -92,16 +88,15 @@ impl<'a> NodeColumns<'a> {
             .iter()
             .position(|event| event.kind == EventKind::Panic && event.time == context.at);
         let events = &events[..panic_index.unwrap_or(events.len())];
-        let summaries = summarize_nodes(events, context.run.trace.node_ids().collect());
+        let cluster = ClusterState::after(&context.run.trace, events);
 
         // After the named nodes, those that the violation concerns have priority, and then leaders.
-        let mut selected: Vec<_> = summaries.into_iter().collect();
+        let mut selected: Vec<_> = cluster.iter().collect();
         selected.sort_by_key(|(id, node)| {
-            let is_leader = node.role == Some(Role::Leader);
             Reverse((
                 context.named_nodes.contains(*id),
                 context.nodes.contains(*id),
-                is_leader,
+                node.is_leader(),
             ))
         });
         selected.truncate(MAX_NODES.max(context.named_nodes.len()));
@@ -112,6 +107,7 @@ impl<'a> NodeColumns<'a> {
                 .iter()
                 .rposition(|event| event.host == id && event.kind == EventKind::Wipe);
             let disk = wipe.map_or(Disk::Original, |wipe| Disk::NewSince(events[wipe].time));
+            let state = state.clone();
             nodes.push(NodeColumn { id, state, disk });
 
             // The certificate may mean the predecessor.
@@ -119,16 +115,16 @@ impl<'a> NodeColumns<'a> {
                 && context.named_nodes.contains(id)
             {
                 let disk = Disk::WipedAt(events[wipe].time);
-                for (id, state) in summarize_nodes(&events[..wipe], HostSet::singleton(id)) {
-                    nodes.push(NodeColumn { id, state, disk });
-                }
+                let before_wipe = ClusterState::after(&context.run.trace, &events[..wipe]);
+                let state = before_wipe.node(id).clone();
+                nodes.push(NodeColumn { id, state, disk });
             }
         }
         nodes.sort_by_key(|node| (node.id, node.disk));
         NodeColumns { context, nodes }
     }
 
-    fn states(&self) -> impl Iterator<Item = &NodeSummary> {
+    fn states(&self) -> impl Iterator<Item = &NodeState> {
         self.nodes.iter().map(|node| &node.state)
     }
 
@@ -152,9 +148,11 @@ impl<'a> NodeColumns<'a> {
         let all_nodes = self.context.run.plan.spec.topology.all_nodes();
         let has_other_voters = self
             .states()
-            .any(|node| node.voters.is_some_and(|voters| voters != all_nodes));
+            .any(|node| node.process.voters.is_some_and(|voters| voters != all_nodes));
         if has_other_voters {
-            rows.push(self.row("voters", |node| Some(node.state.voters?.to_string().replace(", ", ","))));
+            rows.push(self.row("voters", |node| {
+                Some(node.state.process.voters?.to_string().replace(", ", ","))
+            }));
         }
         rows
     }
@@ -163,7 +161,8 @@ impl<'a> NodeColumns<'a> {
     fn entry_rows(&self) -> Vec<Vec<String>> {
         let mut indices = BTreeSet::new();
         for node in self.states() {
-            indices.extend(node.log.keys().copied().chain(node.snapshot_index));
+            indices.extend(node.log_after_snapshot().iter().map(|entry| entry.at.index));
+            indices.extend(node.snapshot_index);
         }
         let indices: Vec<u64> = indices.into_iter().collect();
 
@@ -190,20 +189,20 @@ impl<'a> NodeColumns<'a> {
     /// Returns whether each log has entries of one leader at both indices, or none.
     fn are_similar(&self, left: u64, right: u64) -> bool {
         self.states().all(|node| {
-            let creator = |index| node.log.get(&index).map(|entry| (entry.at.term, entry.at.leader));
+            let creator = |index| stored_entry(node, index).map(|entry| (entry.at.term, entry.at.leader));
             creator(left) == creator(right) && is_in_snapshot(node, left) == is_in_snapshot(node, right)
         })
     }
 
-    fn describe_entries(&self, node: &NodeSummary, indices: &[u64]) -> Option<String> {
+    fn describe_entries(&self, node: &NodeState, indices: &[u64]) -> Option<String> {
         if is_in_snapshot(node, indices[0]) {
             return Some("snapshot".into());
         }
 
-        let entry = node.log.get(&indices[0])?;
+        let entry = node.entry(indices[0])?;
         let mut text = format!("T{}", entry.at.term);
         // openraft can elect several leaders in one term.
-        let mut all_entries = self.states().flat_map(|node| node.log.values());
+        let mut all_entries = self.states().flat_map(NodeState::log_after_snapshot);
         if all_entries.any(|other| other.at.term == entry.at.term && other.at.leader != entry.at.leader) {
             text += &format!("/{}", entry.at.leader);
         }
@@ -217,14 +216,14 @@ impl<'a> NodeColumns<'a> {
     }
 
     /// Names the operation or configuration in `entry`, if it has one.
-    fn describe_content(&self, entry: &StoredEntry) -> Option<String> {
+    fn describe_content(&self, entry: &ReportedEntry) -> Option<String> {
         self.context.run.trace.events.iter().find_map(|event| match event.kind {
             EventKind::Members { at, .. } if at == entry.at => Some("members".into()),
             EventKind::Append {
                 at,
                 payload,
                 command: Some(request_id),
-            } if StoredEntry { at, payload } == *entry => {
+            } if at == entry.at && payload == entry.payload => {
                 let operation = self.context.operations.get(&request_id)?;
                 Some(if self.context.run.plan.is_probe(operation) {
                     "probe".into()
@@ -237,8 +236,13 @@ impl<'a> NodeColumns<'a> {
     }
 }
 
-fn is_in_snapshot(node: &NodeSummary, index: u64) -> bool {
+fn is_in_snapshot(node: &NodeState, index: u64) -> bool {
     node.snapshot_index >= Some(index)
+}
+
+/// Returns the entry at `index`, unless a snapshot has replaced it.
+fn stored_entry(node: &NodeState, index: u64) -> Option<&ReportedEntry> {
+    node.entry(index).filter(|_| !is_in_snapshot(node, index))
 }
 
 fn describe_disk(node: &NodeColumn) -> Option<String> {
@@ -250,25 +254,28 @@ fn describe_disk(node: &NodeColumn) -> Option<String> {
 }
 
 fn describe_role(node: &NodeColumn) -> &'static str {
-    match node.state.role {
-        _ if matches!(node.disk, Disk::WipedAt(_)) => "replaced",
-        _ if !node.state.is_running => "down",
-        Some(Role::Leader) => "leader",
-        Some(Role::Candidate) => "candidate",
-        Some(Role::Follower) => "follower",
-        None => "up",
+    let process = &node.state.process;
+    if matches!(node.disk, Disk::WipedAt(_)) {
+        "replaced"
+    } else if !process.is_running {
+        "down"
+    } else if process.roles.is_empty() {
+        "up"
+    } else {
+        node.state.role_name()
     }
 }
 
-fn describe_vote(node: &NodeSummary) -> Option<String> {
-    Some(match node.vote? {
-        (term, HostId::WORLD) => format!("T{term}"),
-        (term, candidate) => format!("T{term} for {candidate}"),
+fn describe_vote(node: &NodeState) -> Option<String> {
+    let ReportedVote { term, candidate } = node.vote?;
+    Some(match candidate {
+        None => format!("T{term}"),
+        Some(candidate) => format!("T{term} for {candidate}"),
     })
 }
 
-fn describe_commit_index(node: &NodeSummary) -> Option<String> {
-    match (node.commit_index, node.applied_index) {
+fn describe_commit_index(node: &NodeState) -> Option<String> {
+    match (node.process.commit_index, node.process.applied_index) {
         (Some(commit), Some(applied)) if commit != applied => Some(format!("{commit}, applied {applied}")),
         (Some(commit), _) => Some(commit.to_string()),
         (None, applied) => Some(format!("applied {}", applied?)),

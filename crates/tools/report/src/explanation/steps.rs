@@ -9,6 +9,7 @@ use crate::terminal_style::pluralize;
 use schism_checks::format_seconds;
 use schism_checks::history::columnar::MAX_TIME;
 use schism_checks::history::{Operation, OperationStatus};
+use schism_run::cluster_state::ClusterState;
 use schism_run::metrics::fault_spans::fault_spans;
 use schism_trace::kv::{Key, RequestId, Value};
 use schism_trace::time::ScenarioTime;
@@ -181,28 +182,19 @@ impl ViolationContext<'_> {
 
     /// Returns the elections, and the ends of the leaders' terms.
     fn elections(&self) -> Vec<Step> {
-        let mut leaders = BTreeSet::new();
+        let mut cluster = ClusterState::new(&self.run.trace);
         let mut positions = Vec::new();
 
         for (position, event) in self.earlier_events.iter().enumerate() {
-            match event.kind {
-                EventKind::Role {
-                    role: Role::Leader,
-                    scope,
-                    ..
-                } => {
-                    leaders.insert((event.host, scope));
+            if let EventKind::Role { role, scope, .. } = event.kind
+                && cluster.is_node(event.host)
+            {
+                let was_leader = cluster.node(event.host).role_in(scope) == Some(Role::Leader);
+                if was_leader || role == Role::Leader {
                     positions.push(position);
                 }
-                EventKind::Role { scope, .. } => {
-                    let was_leader = leaders.remove(&(event.host, scope));
-                    if was_leader {
-                        positions.push(position);
-                    }
-                }
-                EventKind::Crash => leaders.retain(|(leader, _)| *leader != event.host),
-                _ => {}
             }
+            cluster.apply(event);
         }
         self.event_steps(last(&positions, MAX_STEPS))
     }

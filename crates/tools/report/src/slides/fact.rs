@@ -1,13 +1,14 @@
 //! Facts: the questions about a run that a slide can ask, such as `copies(Ana)`.
 
 use crate::slides::error::{SlideError, find_name};
-use crate::slides::run_state::{NodeState, RunState};
+use crate::slides::run_state::RunState;
 use schism_checks::history::Operation;
 use schism_faults::active_faults::affected_links;
 use schism_run::CompletedRun;
+use schism_run::cluster_state::NodeState;
 use schism_scenario::name_suggestions::allowed_names_help;
+use schism_trace::HostId;
 use schism_trace::kv::{Key, Response};
-use schism_trace::{HostId, Role};
 use std::collections::BTreeSet;
 
 /// The form of each fact, for error messages.
@@ -100,19 +101,18 @@ impl Fact {
 
     /// Returns the value of the fact in a `state` of `run`.
     pub(crate) fn value(self, run: &CompletedRun, state: &RunState) -> String {
-        let nodes = &state.nodes;
-        let has_unknown_contents = nodes.iter().any(|node| node.has_unknown_contents);
+        let nodes = state.cluster.nodes();
 
         match self {
             Fact::DistinctLogs | Fact::Log { .. } | Fact::Deleted { .. } | Fact::Copies { .. } | Fact::Owner { .. }
-                if has_unknown_contents =>
+                if state.has_unknown_contents =>
             {
                 "unknown".into()
             }
             Fact::Nodes => nodes.len().to_string(),
             Fact::Quorum => (nodes.len() / 2 + 1).to_string(),
-            Fact::Leaders => nodes.iter().filter(|node| is_leader(node)).count().to_string(),
-            Fact::Leader => newest_leader(run, state),
+            Fact::Leaders => state.cluster.leaders().len().to_string(),
+            Fact::Leader => newest_leader(state),
             Fact::StartedFaults => state.started_faults.len().to_string(),
             Fact::EndedFaults => state.ended_faults.len().to_string(),
             Fact::DistinctLogs => count_distinct_logs(state).to_string(),
@@ -120,9 +120,9 @@ impl Fact {
             Fact::DoubleSales => count_double_sales(run, state).to_string(),
             Fact::Role { node } => nodes[node].role_name().into(),
             Fact::Term { node } => nodes[node].term.to_string(),
-            Fact::Commit { node } => nodes[node].commit_index.to_string(),
+            Fact::Commit { node } => nodes[node].last_commit_index.to_string(),
             Fact::Log { node } => format_log(&nodes[node]),
-            Fact::Deleted { node } => nodes[node].deleted_entries.to_string(),
+            Fact::Deleted { node } => state.deleted_entries[node].to_string(),
             Fact::Votes { node } => count_votes(state, node).to_string(),
             Fact::Reachable { node } => count_reachable(run, state, node).to_string(),
             Fact::Purchase { client } => purchase_status(run, state, client).into(),
@@ -133,13 +133,8 @@ impl Fact {
     }
 }
 
-fn is_leader(node: &NodeState) -> bool {
-    node.role() == Some(Role::Leader)
-}
-
-fn newest_leader(run: &CompletedRun, state: &RunState) -> String {
-    let nodes = run.trace.node_ids().zip(&state.nodes);
-    let leaders = nodes.filter(|(_, node)| is_leader(node));
+fn newest_leader(state: &RunState) -> String {
+    let leaders = state.cluster.iter().filter(|(_, node)| node.is_leader());
     match leaders.max_by_key(|(_, node)| node.term) {
         Some((id, _)) => id.to_string(),
         None => "nobody".into(),
@@ -152,7 +147,7 @@ fn format_log(node: &NodeState) -> String {
 }
 
 fn count_distinct_logs(state: &RunState) -> usize {
-    let logs: BTreeSet<_> = state.nodes.iter().map(NodeState::log_terms).collect();
+    let logs: BTreeSet<_> = state.cluster.nodes().iter().map(NodeState::log_terms).collect();
     logs.len()
 }
 
@@ -162,9 +157,10 @@ fn host_of(index: usize) -> HostId {
 }
 
 fn count_votes(state: &RunState, candidate: usize) -> usize {
-    let term = state.nodes[candidate].term;
-    let is_voter = |node: &&NodeState| node.term == term && node.voted_for == Some(host_of(candidate));
-    state.nodes.iter().filter(is_voter).count()
+    let nodes = state.cluster.nodes();
+    let term = nodes[candidate].term;
+    let is_voter = |node: &&NodeState| node.term == term && node.voted_for() == Some(host_of(candidate));
+    nodes.iter().filter(is_voter).count()
 }
 
 fn count_reachable(run: &CompletedRun, state: &RunState, sender: usize) -> usize {
@@ -176,7 +172,7 @@ fn count_reachable(run: &CompletedRun, state: &RunState, sender: usize) -> usize
         }
     }
 
-    let nodes = run.trace.node_ids().zip(&state.nodes);
+    let nodes = state.cluster.iter();
     nodes
         .filter(|(id, node)| node.role().is_some() && !blocked.contains(&(host_of(sender), *id)))
         .count()
@@ -214,7 +210,13 @@ fn count_copies(run: &CompletedRun, state: &RunState, client: u32) -> usize {
     let Some(purchase) = latest_purchase(run, state, client) else {
         return 0;
     };
-    let holders = state.nodes.iter().filter(|node| node.stores(purchase.request_id));
+    let request = purchase.request_id;
+
+    let nodes = state.cluster.nodes().iter().zip(&state.owners);
+    let holders = nodes.filter(|(node, owners)| {
+        let is_in_log = node.log().iter().any(|entry| entry.command == Some(request));
+        is_in_log || owners.values().any(|owner| *owner == request)
+    });
     holders.count()
 }
 
@@ -240,8 +242,8 @@ fn count_acknowledged_writes(run: &CompletedRun, state: &RunState) -> usize {
 }
 
 fn agreed_owner(run: &CompletedRun, state: &RunState, seat: Key) -> String {
-    let owner = state.nodes[0].owners.get(&seat);
-    if state.nodes.iter().any(|node| node.owners.get(&seat) != owner) {
+    let owner = state.owners[0].get(&seat);
+    if state.owners.iter().any(|owners| owners.get(&seat) != owner) {
         return "disputed".into();
     }
 

@@ -4,7 +4,6 @@
 //! * [`Deck`]: a file of slides, with the scenarios and systems that they show.
 //! * [`Slide`]: one slide, as a deck or a lesson file has it.
 //! * [`Presentation`]: slides that have been checked against their runs, and the page that plays them (`pages/slides/`).
-//! * [`RunState`]: the state of a run at one time, from which the facts on a slide are read.
 
 mod cursor;
 mod deck;
@@ -21,7 +20,6 @@ pub use deck::Deck;
 pub use error::{DeckError, SlideError, SlideErrorKind};
 pub use page::SCRIPT_MODULES;
 pub use presentation::{CheckedQuestion, CheckedSlide, Presentation};
-pub use run_state::{NodeState, RunState};
 pub use shown_run::ShownRun;
 pub use slide::{Conditions, Question, Slide};
 pub use truncation::truncate_run;

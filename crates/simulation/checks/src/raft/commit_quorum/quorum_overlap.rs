@@ -2,15 +2,15 @@
 //!
 //! Breaking one loses data only under a further, rare combination of faults, so each is checked directly.
 
-use super::{CommitQuorum, Configuration, find_without_majority};
-use crate::raft::{ClusterState, LeaderId, violation};
+use super::{CommitQuorum, ConfigurationEntry, find_without_majority};
+use crate::raft::{LeaderId, ReplicaSet, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, HostId, HostSet, LogPosition};
 
 impl CommitQuorum {
     /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper,
     /// sections 5.2 and 6).
-    pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ClusterState) -> Option<Violation> {
+    pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ReplicaSet) -> Option<Violation> {
         let (active_index, active) = self.active_configuration(winner.node, before)?;
         let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|vote| vote.leader >= winner));
         voted.insert(winner.node);
@@ -23,7 +23,7 @@ impl CommitQuorum {
             .configurations
             .range(active_index + 1..)
             .flat_map(|(_, known)| known);
-        let has_quorum = |known: &Configuration| find_without_majority(&known.voters, may_have_voted).is_none();
+        let has_quorum = |known: &ConfigurationEntry| find_without_majority(&known.voters, may_have_voted).is_none();
         if later_configurations.any(has_quorum) {
             return None;
         }
@@ -49,7 +49,7 @@ impl CommitQuorum {
         &self,
         event: &Event,
         winner: LeaderId,
-        before: &ClusterState,
+        before: &ReplicaSet,
     ) -> Option<Violation> {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
         let is_known_committed = before.node(winner.node).commit >= Some(active_index);
@@ -72,7 +72,7 @@ impl CommitQuorum {
     }
 
     /// Returns `true` if `node` is a voter in the newest committed configuration before `unsettled_from`, or a later one.
-    fn is_recent_voter(&self, node: HostId, unsettled_from: u64, before: &ClusterState) -> bool {
+    fn is_recent_voter(&self, node: HostId, unsettled_from: u64, before: &ReplicaSet) -> bool {
         // Search from the newest index. Several leaders may each have created a configuration at one index.
         for (index, configurations) in self.configurations.iter().rev() {
             let mut voter_sets = configurations.iter().flat_map(|known| &known.voters);
@@ -92,7 +92,7 @@ impl CommitQuorum {
     }
 
     /// Returns whether an entry of `leader` is committed, even if no node has recorded that yet.
-    fn has_committed_own_entry(&self, leader: LeaderId, cluster: &ClusterState) -> bool {
+    fn has_committed_own_entry(&self, leader: LeaderId, cluster: &ReplicaSet) -> bool {
         let is_recorded = cluster.committed.values().rev().any(|entry| entry.leader == leader);
         if is_recorded {
             return true;
@@ -119,7 +119,7 @@ impl CommitQuorum {
         event: &Event,
         at: LogPosition,
         voters: &[HostSet],
-        before: &ClusterState,
+        before: &ReplicaSet,
     ) -> Option<Violation> {
         let leader = before.node(event.host).elected_leader()?;
         let is_own_entry = leader == LeaderId::from(at) && leader.node == event.host;
@@ -148,7 +148,7 @@ impl CommitQuorum {
         leader: LeaderId,
         new_index: u64,
         voters: &[HostSet],
-        before: &ClusterState,
+        before: &ReplicaSet,
     ) -> Option<ChangeProblem> {
         let (old_index, old) = self.active_configuration(leader.node, before)?;
         if new_index <= old_index {
@@ -179,7 +179,7 @@ impl CommitQuorum {
 }
 
 /// Returns `true` if one set of voters of `old` and one of `new` have too few nodes for two disjoint majorities.
-fn quorums_overlap(old: &Configuration, new: &[HostSet]) -> bool {
+fn quorums_overlap(old: &ConfigurationEntry, new: &[HostSet]) -> bool {
     let majority = |voters: HostSet| voters.len() / 2 + 1;
     let overlap = |a: HostSet, b: HostSet| majority(a) + majority(b) > a.union(b).len();
     old.voters.iter().any(|a| new.iter().any(|b| overlap(*a, *b)))

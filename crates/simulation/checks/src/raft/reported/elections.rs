@@ -1,7 +1,7 @@
 //! The rules for terms, votes and elections (Raft paper, sections 5.1, 5.2 and 5.4.1).
 
 use super::{Observations, Rule};
-use crate::raft::{ClusterState, LeaderId};
+use crate::raft::{LeaderId, ReplicaSet};
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Role};
 
@@ -43,7 +43,7 @@ const PERSIST_VOTE: Rule = Rule {
 const MAX_OUTDATED_ROUNDS: u32 = 3;
 
 /// Returns the rule that `event` breaks, if any.
-pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+pub(super) fn check(event: &Event, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     match event.kind {
         EventKind::Vote { term, candidate, .. } if !node.has_reported => check_recovery(event, term, candidate, seen),
@@ -98,7 +98,7 @@ fn check_recovery(event: &Event, term: u64, vote: HostId, seen: &Observations) -
 }
 
 /// Checks that a node votes once per term, and only for a candidate that has asked it and whose log is up to date.
-fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_vote(event: &Event, term: u64, vote: HostId, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     let earlier = if node.term == term { node.vote } else { None };
     // Some implementations record the leader that they follow as their vote.
@@ -123,7 +123,7 @@ fn check_granted_vote(
     event: &Event,
     term: u64,
     candidate: HostId,
-    before: &ClusterState,
+    before: &ReplicaSet,
     seen: &Observations,
 ) -> Option<Violation> {
     // Any message from that term or a later one may have been the request.

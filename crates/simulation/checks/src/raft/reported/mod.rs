@@ -16,7 +16,7 @@ mod snapshots;
 #[cfg(test)]
 mod tests;
 
-use super::{ClusterState, Property, committed_immutable, leader_completeness, log_matching};
+use super::{Property, ReplicaSet, committed_immutable, leader_completeness, log_matching};
 use crate::history::History;
 use crate::{AnyFinding, CheckName, Finding, Seconds, Violation};
 use observations::Observations;
@@ -115,7 +115,7 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, options: ReportO
     }
     let checks_reads = history.is_some() && is_required;
 
-    let mut cluster = ClusterState::default();
+    let mut cluster = ReplicaSet::default();
     let mut seen = Observations::new(trace);
     let mut invariants = invariants();
     let mut reactions = min_timeout.map(Reactions::new);
@@ -149,7 +149,7 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, options: ReportO
 
 /// Applies the snapshot with which a node has restarted. A crash may have separated it from its commit, which is recorded
 /// only after a sync.
-fn restore_snapshot(event: &Event, upto: Option<LogPosition>, cluster: &mut ClusterState) {
+fn restore_snapshot(event: &Event, upto: Option<LogPosition>, cluster: &mut ReplicaSet) {
     if let Some(upto) = upto
         && cluster.holds(cluster.node(event.host), upto)
     {
@@ -163,7 +163,7 @@ fn restore_snapshot(event: &Event, upto: Option<LogPosition>, cluster: &mut Clus
 fn check_invariant(
     invariant: &mut Invariant,
     event: &Event,
-    before: &ClusterState,
+    before: &ReplicaSet,
     seen: &Observations,
 ) -> Option<Violation> {
     let mut violation = invariant.property.observe(event, before)?;

@@ -1,7 +1,7 @@
 //! What each node has done, and what it can know about the others from the messages that it has received.
 
 use super::replication::committable_entries;
-use crate::raft::replicas::{ClusterState, LeaderId, LogEnd, ReplicaState};
+use crate::raft::replicas::{LeaderId, LogEnd, ReplicaSet, ReplicaState};
 use litemap::LiteMap;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
@@ -169,7 +169,7 @@ impl Observations {
     }
 
     /// Returns the log that the leader of `term` has, or had when its term ended.
-    pub(super) fn leader_log<'a>(&'a self, term: u64, cluster: &'a ClusterState) -> Option<&'a ReplicaState> {
+    pub(super) fn leader_log<'a>(&'a self, term: u64, cluster: &'a ReplicaSet) -> Option<&'a ReplicaState> {
         let leader = *self.leaders.get(&term)?;
         if self.node(leader).leader_term == Some(term) {
             Some(cluster.node(leader))
@@ -179,7 +179,7 @@ impl Observations {
     }
 
     /// Applies an event of a node, given the cluster state just before it.
-    pub(super) fn apply(&mut self, event: &Event, before: &ClusterState) {
+    pub(super) fn apply(&mut self, event: &Event, before: &ReplicaSet) {
         let host = event.host;
         if event.kind == EventKind::Crash && self.node(host).leader_term.is_some() {
             self.records[host.index()].committable_at_crash = committable_entries(event, before, self);
@@ -240,14 +240,14 @@ impl Observations {
     }
 
     /// If `host` is a leader, ends its leadership and keeps its final log.
-    fn end_leadership(&mut self, host: HostId, before: &ClusterState) {
+    fn end_leadership(&mut self, host: HostId, before: &ReplicaSet) {
         let ended_term = self.processes[host.index()].leader_term.take();
         if let Some(term) = ended_term {
             self.final_logs.insert(term, before.node(host).clone());
         }
     }
 
-    fn record_role(&mut self, event: &Event, role: Role, term: u64, before: &ClusterState) {
+    fn record_role(&mut self, event: &Event, role: Role, term: u64, before: &ReplicaSet) {
         let host = event.host;
         let process = &mut self.processes[host.index()];
         process.is_candidate = role == Role::Candidate;
@@ -261,7 +261,7 @@ impl Observations {
         }
     }
 
-    fn record_vote(&mut self, host: HostId, term: u64, candidate: HostId, before: &ClusterState) {
+    fn record_vote(&mut self, host: HostId, term: u64, candidate: HostId, before: &ReplicaSet) {
         let old_term = self.node(host).term;
         if term != old_term {
             // An acknowledgement may be sent after the term has ended.
@@ -282,7 +282,7 @@ impl Observations {
             .insert(LeaderId { term, node: candidate });
     }
 
-    fn record_progress(&mut self, leader: HostId, follower: HostId, match_index: u64, cluster: &ClusterState) {
+    fn record_progress(&mut self, leader: HostId, follower: HostId, match_index: u64, cluster: &ReplicaSet) {
         // In a later term, the follower may have replaced the entry.
         if self.node(follower).term != self.node(leader).term {
             return;
@@ -292,7 +292,7 @@ impl Observations {
         }
     }
 
-    fn record_match(&mut self, host: HostId, term: u64, cluster: &ClusterState) {
+    fn record_match(&mut self, host: HostId, term: u64, cluster: &ReplicaSet) {
         if let Some(leader_log) = self.leader_log(term, cluster) {
             let length = cluster.common_prefix(cluster.node(host), leader_log);
             let matched = self.records[host.index()].matched.entry(term).or_default();
@@ -306,7 +306,7 @@ impl Observations {
         event: &Event,
         to: HostId,
         cause: Option<MessageId>,
-        cluster: &ClusterState,
+        cluster: &ReplicaSet,
     ) -> MessageFacts {
         let from = event.host;
         let receiver_term = self.node(to).term;

@@ -1,7 +1,7 @@
 //! The rules for serving reads without relying on clocks (Raft paper, section 8, and Raft dissertation, section 6.4).
 
 use super::{Observations, Rule};
-use crate::raft::ClusterState;
+use crate::raft::ReplicaSet;
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;
@@ -28,7 +28,7 @@ const CONFIRM_LEADERSHIP: Rule = Rule {
 /// Returns the rule that `event` breaks, if any. `reads` holds the time at which each read was invoked.
 pub(super) fn check(
     event: &Event,
-    before: &ClusterState,
+    before: &ReplicaSet,
     seen: &Observations,
     reads: &BTreeMap<RequestId, ScenarioTime>,
 ) -> Option<Violation> {
@@ -40,7 +40,7 @@ pub(super) fn check(
 }
 
 /// Checks that a leader appends an entry by the end of its second round of messages.
-fn check_no_op(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_no_op(event: &Event, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     let term = node.leader_term?;
     if before.node(event.host).log_end().term >= term {
@@ -57,7 +57,7 @@ fn check_no_op(event: &Event, before: &ClusterState, seen: &Observations) -> Opt
 
 /// Checks that a node that serves a read has committed an entry of its term, and has confirmed its leadership since
 /// `invoked`.
-fn check_read(event: &Event, invoked: ScenarioTime, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_read(event: &Event, invoked: ScenarioTime, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     // An entry that was created and committed since the invocation meets both rules.
     if seen.newest_committed >= invoked {
         return None;

@@ -2,7 +2,7 @@
 
 use super::elections::STEP_DOWN;
 use super::{Observations, Rule};
-use crate::raft::ClusterState;
+use crate::raft::ReplicaSet;
 use crate::raft::current_term_commit::CURRENT_TERM_RULE;
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
@@ -65,7 +65,7 @@ const PERSIST_LOG: Rule = Rule {
 };
 
 /// Returns the rule that `event` breaks, if any.
-pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+pub(super) fn check(event: &Event, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     if !node.has_reported {
         // A new process first reports what it recovered from disk, and ends with its vote.
@@ -128,7 +128,7 @@ fn check_match_index(event: &Event, follower: HostId, match_index: u64, seen: &O
     MATCH_INDEX.broken(event, &[follower], action)
 }
 
-fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_truncation(event: &Event, from: u64, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let term = seen.node(event.host).term;
     if let Some(leader_log) = seen.leader_log(term, before)
         && before.term_at(leader_log, from) != before.term_at(before.node(event.host), from)
@@ -140,7 +140,7 @@ fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Obse
     blame_follower(event, seen, change, DELETE_ONLY_CONFLICTS)
 }
 
-fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_append(event: &Event, at: LogPosition, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     let change = LogChange::Append {
         term: at.term,
@@ -191,7 +191,7 @@ fn blame_follower(event: &Event, seen: &Observations, change: LogChange, rule: R
 }
 
 /// Returns the nodes that hold `entry` and reject leaders of earlier terms, which could overwrite it.
-fn holders(entry: LogPosition, cluster: &ClusterState, term_of: impl Fn(HostId) -> u64, nodes: HostSet) -> HostSet {
+fn holders(entry: LogPosition, cluster: &ReplicaSet, term_of: impl Fn(HostId) -> u64, nodes: HostSet) -> HostSet {
     nodes
         .iter()
         .filter(|node| cluster.holds(cluster.node(*node), entry) && term_of(*node) >= entry.term)
@@ -202,7 +202,7 @@ fn holders(entry: LogPosition, cluster: &ClusterState, term_of: impl Fn(HostId) 
 pub(super) fn check_commit(
     event: &Event,
     upto: LogPosition,
-    before: &ClusterState,
+    before: &ReplicaSet,
     seen: &Observations,
 ) -> Option<Violation> {
     if before.last_committed().is_some_and(|known| known.index >= upto.index) {
@@ -224,7 +224,7 @@ pub(super) fn check_commit(
 }
 
 /// Returns the uncommitted entries that the host of `event` may commit.
-pub(super) fn committable_entries(event: &Event, before: &ClusterState, seen: &Observations) -> Vec<LogPosition> {
+pub(super) fn committable_entries(event: &Event, before: &ReplicaSet, seen: &Observations) -> Vec<LogPosition> {
     let committed = before.last_committed().map_or(0, |last| last.index);
     let uncommitted = before.node(event.host).log.range(committed + 1..);
     uncommitted
@@ -245,7 +245,7 @@ fn acknowledgers_of(index: u64, leader: HostId, seen: &Observations) -> HostSet 
 }
 
 /// Returns whether a majority may have acknowledged an entry of the current term of `leader`.
-fn has_own_entry_on_majority(leader: HostId, cluster: &ClusterState, seen: &Observations) -> bool {
+fn has_own_entry_on_majority(leader: HostId, cluster: &ReplicaSet, seen: &Observations) -> bool {
     let process = seen.node(leader);
     process.acknowledged.values().any(|&index| {
         let is_own_entry = cluster.term_at(cluster.node(leader), index) == Some(process.term);
@@ -259,7 +259,7 @@ fn check_leader_commit(
     event: &Event,
     upto: LogPosition,
     holders: HostSet,
-    before: &ClusterState,
+    before: &ReplicaSet,
     seen: &Observations,
 ) -> Option<Violation> {
     let node = seen.node(event.host);
@@ -297,7 +297,7 @@ fn check_leader_commit(
 }
 
 /// Checks that the committed entries are still on a majority after a node has restarted in `term`.
-fn check_recovery(event: &Event, term: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_recovery(event: &Event, term: u64, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let entry = before.last_committed()?;
     let term_of = |node| if node == event.host { term } else { seen.node(node).term };
     let holders = holders(entry, before, term_of, seen.nodes);
@@ -317,7 +317,7 @@ fn check_recovery(event: &Event, term: u64, before: &ClusterState, seen: &Observ
 }
 
 /// Checks that a node that has restarted in `term` has the committed entries for which a leader has counted it.
-fn check_counted_entry(event: &Event, term: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_counted_entry(event: &Event, term: u64, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let entry = seen.counted_entry(event.host)?;
     let is_committed = before.committed.get(&entry.index)?.leader.term == entry.term;
     let replica = before.node(event.host);

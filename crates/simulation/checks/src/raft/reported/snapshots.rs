@@ -2,7 +2,7 @@
 
 use super::replication::{REJECT_EARLIER_TERM, check_commit};
 use super::{Observations, Rule};
-use crate::raft::ClusterState;
+use crate::raft::ReplicaSet;
 use crate::{CheckName, Finding, Violation};
 use schism_trace::{Event, EventKind, LogPosition, Trace};
 
@@ -29,7 +29,7 @@ const NO_ROLLBACK: Rule = Rule {
 };
 
 /// Returns the rule that `event` breaks, if any.
-pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+pub(super) fn check(event: &Event, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     match event.kind {
         EventKind::Restored { upto: Some(upto) } => check_last_included(event, upto, seen),
@@ -110,7 +110,7 @@ fn check_last_included(event: &Event, upto: LogPosition, seen: &Observations) ->
     LAST_INCLUDED.broken(event, &[], SnapshotAction::EndedAtUnknownEntry { index, term })
 }
 
-fn check_conflict(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+fn check_conflict(event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
     let LogPosition { index, term, .. } = upto;
     let log = &before.node(event.host).log;
     let own_term = log.get(&index)?.leader.term;
@@ -121,7 +121,7 @@ fn check_conflict(event: &Event, upto: LogPosition, before: &ClusterState) -> Op
 }
 
 /// Checks that a snapshot beyond a node's log does not come from an earlier term, and is committed.
-fn check_origin(event: &Event, upto: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+fn check_origin(event: &Event, upto: LogPosition, before: &ReplicaSet, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
     if let Some(sender) = node.last_sender
         && node.last_heard_term < node.term
@@ -141,7 +141,7 @@ fn check_origin(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     check_committed(event, upto, before)
 }
 
-fn check_committed(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+fn check_committed(event: &Event, upto: LogPosition, before: &ReplicaSet) -> Option<Violation> {
     let committed = before.last_committed().map_or(0, |last| last.index);
     let index = upto.index;
     if index <= committed {
