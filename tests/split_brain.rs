@@ -27,7 +27,6 @@ use schism_property_tests::actions::{delays_ms, links, traffic};
 use schism_property_tests::{
     Failure, Focus, ScenarioBuilder, Testbed, TestedSystem, clusters, is_safe_and_recovers, steps,
 };
-use schism_run::metrics::situations;
 use schism_run::{RunOptions, execute};
 use schism_scenario::Recording;
 use schism_sim::sim::SimulatorKind;
@@ -138,14 +137,16 @@ fn check_raft(focus: Focus, cases: u32) -> Result<(), Failure> {
 
 /// The guard against vacuity must not be satisfied by anything but the generated faults.
 #[test]
-fn no_guarded_situation_occurs_without_faults() {
+fn no_coverage_point_is_hit_without_faults() {
     for nodes in 2..=7 {
         let spec = RAFT
             .generate(&ScenarioBuilder::new(nodes).to_schedule(nodes.into()))
             .unwrap();
         let run = execute(&spec, RAFT, &RunOptions::default()).unwrap();
 
-        assert_eq!(situations::find(&run), [], "on {nodes} nodes without faults");
+        for (point, hits) in run.coverage {
+            assert_eq!(hits, 0, "{point:?} on {nodes} nodes without faults");
+        }
     }
 }
 

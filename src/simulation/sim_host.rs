@@ -179,7 +179,7 @@ impl host::Host for SimHost {
                 scope: KeyScope::Shard(shard),
                 term,
             },
-            // Only the compactions of a probed journal are a situation that tests look for.
+            // Only the compactions of a probed journal are a coverage point that tests look for.
             Event::JournalCompacted if self.probe.get().is_none() => return,
             Event::JournalCompacted => EventKind::JournalCompacted,
         };

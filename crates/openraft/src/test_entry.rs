@@ -10,7 +10,6 @@ use schism_property_tests::{
 };
 use schism_report::terminal_style::wrap_text;
 use schism_run::generator::declared_system;
-use schism_run::metrics::situations::Situation;
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
 use schism_search::runner::Runner;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
@@ -20,24 +19,24 @@ use std::path::{Path, PathBuf};
 /// The schedules that every test runs after its generated cases.
 const SMALL_SCHEDULES: &str = "nodes=3,phases=1,links=partitions,restarts";
 
-/// The situations that depend on how a system stores its data or serves its clients.
-const STORE_SITUATIONS: [Situation; 6] = [
-    Situation::SessionExpired,
-    Situation::JournalCompacted,
-    Situation::NodeRefusedDamagedJournal,
-    Situation::NodeStoppedByFailedDisk,
-    Situation::NodeStoppedByFullDisk,
-    Situation::Point(CoveragePoint::PowerLostBeforeSync),
+/// The coverage points that depend on how a system stores its data or serves its clients.
+const STORE_POINTS: [CoveragePoint; 6] = [
+    CoveragePoint::SessionExpired,
+    CoveragePoint::JournalCompacted,
+    CoveragePoint::NodeRefusedDamagedJournal,
+    CoveragePoint::NodeStoppedByFailedDisk,
+    CoveragePoint::NodeStoppedByFullDisk,
+    CoveragePoint::PowerLostBeforeSync,
 ];
 
-/// The situations that the summary counts.
-const SUMMARY_SITUATIONS: [Situation; 6] = [
-    Situation::Point(CoveragePoint::LeaderCrashed),
-    Situation::Point(CoveragePoint::EntriesTruncated),
-    Situation::Point(CoveragePoint::SnapshotInstalled),
-    Situation::Point(CoveragePoint::MembersChanged),
-    Situation::LeadershipTransferRequested,
-    Situation::NodeWithNewDiskRejoined,
+/// The coverage points that the summary counts.
+const SUMMARY_POINTS: [CoveragePoint; 6] = [
+    CoveragePoint::LeaderCrashed,
+    CoveragePoint::EntriesTruncated,
+    CoveragePoint::SnapshotInstalled,
+    CoveragePoint::MembersChanged,
+    CoveragePoint::LeadershipTransferRequested,
+    CoveragePoint::NodeWithNewDiskRejoined,
 ];
 
 const LINE_WIDTH: usize = 100;
@@ -67,7 +66,7 @@ pub fn run_test<A: Application>(location: TestLocation, cases: u32, factory: fn(
 }
 
 fn search(location: &TestLocation, cases: u32, system: &dyn TestedSystem) -> Result<(), Failure> {
-    let coverage = check_property(location.file, system, cases)?.without(&STORE_SITUATIONS);
+    let coverage = check_property(location.file, system, cases)?.without(&STORE_POINTS);
 
     let excluded = system.excluded_faults();
     let mut schedules = every_schedule(SMALL_SCHEDULES);
@@ -95,20 +94,14 @@ fn summarize(test: &str, coverage: &Coverage, schedules: usize, excluded: &[Faul
     let cases = coverage.cases();
     let mut summary = format!("{test}: {cases} generated cases and {schedules} enumerated schedules passed.");
 
-    let mut covered = Vec::new();
-    for situation in SUMMARY_SITUATIONS {
-        let count = coverage.count(situation);
-        if count > 0 {
-            covered.push(format!("{} ({count})", situation.label()));
-        }
-    }
+    let covered = coverage.describe_covered(&SUMMARY_POINTS);
     if !covered.is_empty() {
-        summary += &format!(" Covered: {}.", covered.join(", "));
+        summary += &format!(" Covered: {covered}.");
     }
 
-    let unreached = coverage.unreached();
-    if !unreached.is_empty() {
-        summary += &format!(" Not covered: {} (run more cases).", unreached.join(", "));
+    let uncovered = coverage.describe_uncovered();
+    if !uncovered.is_empty() {
+        summary += &format!(" Not covered: {uncovered} (run more cases).");
     }
     if !excluded.is_empty() {
         let names: Vec<String> = excluded.iter().map(ToString::to_string).collect();

@@ -6,6 +6,7 @@
 use crate::isolated_runner::TestRun;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::TestSettings;
+use schism_report::coverage_counts::CoverageCounts;
 use schism_report::terminal_style::{pluralize, wrap_text};
 use schism_scenario::CoveragePoint;
 use std::collections::BTreeMap;
@@ -78,7 +79,7 @@ const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does
 pub(crate) struct CoverageSummary {
     /// The number of seeds that passed.
     seeds: u64,
-    covered: BTreeMap<CoveragePoint, u64>,
+    covered: CoverageCounts,
     sites: SiteCoverage,
     /// Whether a node started a thread.
     has_threads: bool,
@@ -98,9 +99,7 @@ impl CoverageSummary {
 
     fn add(&mut self, coverage: &BTreeMap<CoveragePoint, u64>) {
         self.seeds += 1;
-        for (point, count) in coverage {
-            *self.covered.entry(*point).or_default() += count;
-        }
+        self.covered.add_hits(coverage);
     }
 
     /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Prints nothing for a single seed
@@ -139,20 +138,15 @@ impl CoverageSummary {
     /// Returns at most `MAX_LINES` lines that say which points the test `name` has covered, and how to cover the
     /// others.
     fn format_lines(&self, name: &str, scenario: &str) -> Vec<String> {
-        let mut covered = Vec::new();
-        let mut uncovered = Vec::new();
-        for reported in &REPORTED_POINTS {
-            match self.covered.get(&reported.point) {
-                None | Some(0) => uncovered.push(reported),
-                Some(count) => covered.push(format!("{} ({count})", reported.point.label())),
-            }
+        let mut covered = self
+            .covered
+            .describe_covered(&REPORTED_POINTS.map(|reported| reported.point));
+        if covered.is_empty() {
+            covered.push_str("none");
         }
+        let is_uncovered = |reported: &&ReportedPoint| self.covered.get(reported.point) == 0;
+        let uncovered: Vec<&ReportedPoint> = REPORTED_POINTS.iter().filter(is_uncovered).collect();
 
-        let covered = if covered.is_empty() {
-            "none".to_owned()
-        } else {
-            covered.join(", ")
-        };
         let headline = format!("{name}: {} passed. Covered: {covered}", pluralize(self.seeds, "seed"));
         let mut text = wrap_text(&headline, LINE_WIDTH, 2);
         if !uncovered.is_empty() {
@@ -172,8 +166,8 @@ impl CoverageSummary {
     fn describe_uncovered(&self, points: &[&ReportedPoint], scenario: &str) -> String {
         let mut groups = Vec::new();
         for group in points.chunk_by(|left, right| left.hint == right.hint) {
-            let labels: Vec<&str> = group.iter().map(|reported| reported.point.label()).collect();
-            let labels = labels.join(", ");
+            let points: Vec<CoveragePoint> = group.iter().map(|reported| reported.point).collect();
+            let labels = self.covered.describe_uncovered(&points);
 
             let hint = group[0].hint;
             let already_follows_hint = match hint {

@@ -11,7 +11,7 @@
 //! 3. [`plan`], `execute`, [`clients`]: validates them as a recording, so that whatever can run can be loaded, and
 //!    runs them.
 //! 4. [`verdict`]: runs the checks, counts the evidence for each property, and finds the requirements that were not met.
-//! 5. [`metrics`]: the availability, the latency and the situations that the run reached.
+//! 5. [`metrics`]: the availability, the latency and the coverage points that the run reached.
 //!
 //! [`cluster_state`] reads from a trace who led and what each node held. [`progress`] reports a slow run from another thread.
 

@@ -39,7 +39,7 @@ mod typescript;
 mod workload;
 
 pub use built_in::{built_in_scenarios, built_in_sources, find_built_in, load, load_input, load_recording, stores};
-pub use coverage_points::CoveragePoint;
+pub use coverage_points::{CoveragePoint, PointListing};
 pub use display_names::DisplayNames;
 pub use expectations::{AvailabilityBound, ExpectedSafety, KnownFailure, SweepTolerance, SystemExpectation};
 pub use fault_assumptions::FaultAssumptions;

@@ -7,7 +7,7 @@ use schism_designs::RAFT_RS;
 use schism_faults::kinds::Membership;
 use schism_property_tests::{Failure, check_property};
 use schism_run::CompletedRun;
-use schism_run::metrics::situations::Situation;
+use schism_scenario::CoveragePoint;
 use schism_scenario::{Scenario, load};
 use schism_trace::{EventKind, HostId};
 
@@ -91,9 +91,9 @@ fn election_timeout_does_not_make_a_learner_campaign() {
 fn raft_rs_is_safe_and_recovers_in_generated_cases() -> Result<(), Failure> {
     // This store ignores the settings for sessions and for its journal, and restarts without exiting.
     let unreachable = [
-        Situation::SessionExpired,
-        Situation::JournalCompacted,
-        Situation::NodeStoppedByFailedDisk,
+        CoveragePoint::SessionExpired,
+        CoveragePoint::JournalCompacted,
+        CoveragePoint::NodeStoppedByFailedDisk,
     ];
     check_property(file!(), &RAFT_RS, 500)?.without(&unreachable).check()
 }

@@ -182,6 +182,27 @@ fn membership_fault_is_inconclusive_if_the_members_are_fixed() {
 }
 
 #[test]
+fn point_of_property_tests_is_listed_and_checked_if_required() {
+    let outcome_requiring = |points: &[CoveragePoint]| {
+        let mut scenario = load("split-brain").unwrap();
+        scenario.coverage = points.to_vec();
+        run(&scenario, RAFT, SEED, &RunOptions::default()).unwrap().outcome
+    };
+    let dropped = CoveragePoint::MessageDroppedByPartition;
+    let removed = CoveragePoint::NodeRemoved;
+
+    assert!(!outcome_requiring(&[]).coverage.contains_key(&dropped));
+
+    let met = outcome_requiring(&[dropped]);
+    assert_eq!(met.verdict, Verdict::Pass);
+    assert!(met.coverage[&dropped] > 0);
+
+    let missed = outcome_requiring(&[removed]);
+    assert_eq!(missed.verdict, Verdict::Inconclusive);
+    assert_eq!(missed.coverage[&removed], 0);
+}
+
+#[test]
 fn missed_coverage_point_makes_run_inconclusive() {
     let mut scenario = load("split-brain").unwrap();
     scenario.workload.operations = 300;

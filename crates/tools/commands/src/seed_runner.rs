@@ -222,7 +222,7 @@ mod tests {
             probes: Vec::new(),
             trace: None,
             measurement: None,
-            situations: None,
+            coverage: Default::default(),
             report: None,
         };
         summary.outcome.digest = placeholder;

@@ -39,8 +39,8 @@ pub enum Failure {
         /// The reasons of the last case.
         reasons: Vec<String>,
     },
-    /// Too few cases reached the situations with these names.
-    RareSituations(Vec<&'static str>),
+    /// Too few cases reached the coverage points with these names.
+    RareCoveragePoints(Vec<&'static str>),
     /// A saved case no longer generates the run for which it was saved.
     OutdatedCase {
         /// The file of saved cases.
@@ -161,7 +161,7 @@ impl fmt::Debug for Failure {
                     reasons.join("; ")
                 )
             }
-            Failure::RareSituations(names) => {
+            Failure::RareCoveragePoints(names) => {
                 write!(
                     f,
                     "no case fails, but too few reached {}; run more with PROPTEST_CASES",

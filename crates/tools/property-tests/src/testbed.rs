@@ -18,7 +18,7 @@ use std::cell::RefCell;
 /// The default limit on the runs with which proptest shrinks a case.
 const MAX_SHRINK_ITERS: u32 = 1000;
 
-/// Simulates the cases of one property, and counts the situations that they reach.
+/// Simulates the cases of one property, and counts the coverage points that they reach.
 ///
 /// If it is dropped because the test has failed, it prints the explanation of the minimal case, and a command that replays
 /// it. Otherwise, the test must call [`Testbed::finish`].
@@ -45,7 +45,7 @@ enum SearchEnd {
 }
 
 impl<'a> Testbed<'a> {
-    /// Creates the testbed of a property that needs so many conclusive `cases`. `focus` determines the situations that
+    /// Creates the testbed of a property that needs so many conclusive `cases`. `focus` determines the coverage points that
     /// they must reach, and the file next to the caller's source in which failing cases are saved.
     #[track_caller]
     pub fn new(system: &'a dyn TestedSystem, focus: Focus, cases: u32) -> Testbed<'a> {
@@ -127,7 +127,7 @@ impl<'a> Testbed<'a> {
         } else if !run.outcome.is_conclusive() {
             progress.last_reasons.clone_from(&run.outcome.inconclusive);
         } else if !is_shrinking {
-            progress.coverage.add(&run.situations.unwrap_or_default());
+            progress.coverage.add(&run.coverage);
         }
         Ok(run.outcome)
     }
@@ -142,7 +142,7 @@ impl<'a> Testbed<'a> {
         self.progress.borrow().tried.len()
     }
 
-    /// Ends the property, and returns the situations that its conclusive cases have reached.
+    /// Ends the property, and returns the coverage points that its conclusive cases have reached.
     ///
     /// # Errors
     /// Returns the simplest case in which [`is_safe_and_recovers`] was false, after minimizing its faults and operations

@@ -81,16 +81,12 @@ pub trait TestedSystem: Sync {
         Ok(spec)
     }
 
-    /// Runs `schedule`, and finds the situations that it reaches.
+    /// Runs `schedule`.
     ///
     /// # Errors
     /// Returns an error if the run has no verdict.
     fn run(&self, schedule: &Schedule) -> Result<RunSummary, RunError> {
-        let capture = Capture {
-            situations: true,
-            ..Capture::default()
-        };
-        self.runner().run(&self.generate(schedule)?, capture)
+        self.runner().run(&self.generate(schedule)?, Capture::default())
     }
 }
 

@@ -6,6 +6,7 @@
 //!   [`event_log`] merges the trace with the attempts of clients. [`event_templates`] and [`event_format`] word an event,
 //!   and [`violation_text`], [`availability`] and [`failure`] a result. [`compare`] finds the differences between systems
 //!   under one schedule, and [`operation_spans`] divides the latency of each operation into [`request_spans`].
+//!   [`coverage_counts`] sums up what many runs have reached.
 //! * Terminals: [`terminal_style`], [`text`] and [`text_table`]. [`command_name`] and [`shell_quote`] write the commands
 //!   that a report suggests, and [`split_command`] reads one.
 //! * Pages: [`html`] collects the data, `columnar_encoding` and [`request_span_encoding`] encode it, and [`html_page`]
@@ -18,6 +19,7 @@ pub mod atomic_file;
 pub mod availability;
 mod columnar_encoding;
 pub mod compare;
+pub mod coverage_counts;
 pub mod event_format;
 pub mod event_log;
 pub mod event_templates;

@@ -17,7 +17,6 @@ pub const TRIAL_CAPTURE: Capture = Capture {
     recording: RecordingPolicy::OnViolation,
     trace: false,
     measurement: false,
-    situations: false,
     report: false,
 };
 

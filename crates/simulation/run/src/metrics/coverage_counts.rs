@@ -4,39 +4,25 @@
 
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
+use crate::cluster_state::{ClusterState, Configuration, NodeState, reports_roles};
 use litemap::LiteMap;
 use schism_checks::history::History;
-use schism_faults::active_faults::ActiveFaults;
+use schism_faults::active_faults::{ActiveFaults, affected_links};
 use schism_faults::schedule::FaultKind;
 use schism_scenario::CoveragePoint;
 use schism_sim::sim::SimulationSpec;
-use schism_trace::{Event, EventKind, HostId, HostSet, KeyScope, MessageKind, Role, Trace};
+use schism_trace::{DropReason, Event, EventKind, HostId, HostSet, KeyScope, MessageId, MessageKind, Role, Trace, rng};
 use std::collections::BTreeMap;
 
-/// The coverage points that only the events of a replicated log can reveal.
-pub(crate) const LOG_POINTS: [CoveragePoint; 8] = [
-    CoveragePoint::LeaderPartitionedMidCommit,
-    CoveragePoint::SplitVote,
-    CoveragePoint::EntriesTruncated,
-    CoveragePoint::SnapshotInstalled,
-    CoveragePoint::ElectionDuringSnapshotInstall,
-    CoveragePoint::MembersChanged,
-    CoveragePoint::JointConfigDuringPartition,
-    CoveragePoint::LearnerBySnapshot,
-];
-
-/// Returns the hit count of every coverage point, including those with no hits. [`CoveragePoint::NodeStopped`] is left
-/// to the caller, because the trace does not show why a process ended.
+/// Returns the hit count of every coverage point. It is 0 for those that neither the trace nor the history shows, such as
+/// [`CoveragePoint::NodeStopped`].
 pub(crate) fn count_coverage_points(
     spec: &SimulationSpec,
     trace: &Trace,
     history: &History,
 ) -> BTreeMap<CoveragePoint, u64> {
     let mut tracker = CoverageTracker::new(spec, trace);
-    let has_roles = trace
-        .events
-        .iter()
-        .any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let has_roles = reports_roles(trace);
     let mut client_coverage = ClientCoverage::new(trace.nodes, history);
 
     for event in &trace.events {
@@ -45,12 +31,11 @@ pub(crate) fn count_coverage_points(
 
         // Without role events, the tracker is given the leader that the clients' acknowledgements imply.
         if !has_roles {
-            let leader = match client_coverage.leader() {
+            tracker.inferred_leader = match client_coverage.leader() {
                 // A crash ends a leadership, but must still count as the crash of a leader.
                 None if event.kind == EventKind::Crash => earlier_leader,
                 current_leader => current_leader,
             };
-            tracker.set_only_leader(leader);
         }
         tracker.observe(event);
     }
@@ -59,34 +44,26 @@ pub(crate) fn count_coverage_points(
     tracker.counts
 }
 
-#[derive(Clone, Default)]
-struct NodeState {
-    is_leader: bool,
-    /// The keys for which the node last became leader.
-    scope: Option<KeyScope>,
-    /// The last log index.
-    last_index: u64,
-    commit_index: u64,
-    is_receiving_snapshot: bool,
-    has_used_disk: bool,
-    is_powered_off: bool,
-    /// The latest configuration in the node's log.
-    members: Option<Configuration>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Configuration {
-    voters: HostSet,
-    /// The second set of voters, which is empty unless the configuration is joint.
-    joint: HostSet,
-}
-
 struct CoverageTracker<'a> {
     spec: &'a SimulationSpec,
     active: ActiveFaults,
     spans: LiteMap<usize, FaultSpan>,
-    nodes: Vec<NodeState>,
+    /// The state before the event that is being observed.
+    cluster: ClusterState,
+    /// The leader of a system that reports no roles.
+    inferred_leader: Option<HostId>,
+    /// The candidates of each term.
     candidates: BTreeMap<u64, HostSet>,
+    /// The highest index that any node has known to be committed.
+    commit_index: u64,
+    /// For each node, the first message that it sent in each term, by number and with that term.
+    first_messages: Vec<Vec<(u32, u64)>>,
+    receiving_snapshot: HostSet,
+    used_disk: HostSet,
+    powered_off: HostSet,
+    wiped: HostSet,
+    /// The wiped nodes that have not learned of a commit since.
+    rejoining: HostSet,
     counts: BTreeMap<CoveragePoint, u64>,
 }
 
@@ -102,15 +79,17 @@ impl<'a> CoverageTracker<'a> {
                 .initial_fault_state()
                 .expect("the schedule was validated before the run"),
             spans: fault_spans(trace),
-            nodes: vec![NodeState::default(); trace.nodes + 1],
+            cluster: ClusterState::new(trace),
+            inferred_leader: None,
             candidates: BTreeMap::new(),
+            commit_index: 0,
+            first_messages: vec![Vec::new(); trace.nodes + 1],
+            receiving_snapshot: HostSet::EMPTY,
+            used_disk: HostSet::EMPTY,
+            powered_off: HostSet::EMPTY,
+            wiped: HostSet::EMPTY,
+            rejoining: HostSet::EMPTY,
             counts,
-        }
-    }
-
-    fn set_only_leader(&mut self, leader: Option<HostId>) {
-        for (id, node) in self.node_ids().zip(&mut self.nodes[1..]) {
-            node.is_leader = leader == Some(id);
         }
     }
 
@@ -124,8 +103,12 @@ impl<'a> CoverageTracker<'a> {
         }
     }
 
-    fn node_ids(&self) -> impl Iterator<Item = HostId> + use<> {
-        (1..self.nodes.len() as u16).map(HostId)
+    fn is_leader(&self, host: HostId) -> bool {
+        self.inferred_leader == Some(host) || last_led_scope(self.cluster.node(host)).is_some()
+    }
+
+    fn leaders(&self) -> impl Iterator<Item = (HostId, &NodeState)> {
+        self.cluster.iter().filter(|(id, _)| self.is_leader(*id))
     }
 
     fn has_partition(&self) -> bool {
@@ -135,7 +118,8 @@ impl<'a> CoverageTracker<'a> {
     }
 
     fn is_joint(&self) -> bool {
-        self.nodes
+        self.cluster
+            .nodes()
             .iter()
             .any(|node| node.members.is_some_and(|members| !members.joint.is_empty()))
     }
@@ -152,6 +136,16 @@ impl<'a> CoverageTracker<'a> {
         2 * unreachable > members.len()
     }
 
+    /// Returns whether `partition` leaves `n1` in contact with exactly half of the cluster, itself included.
+    fn splits_in_half(&self, partition: &FaultKind) -> bool {
+        let topology = &self.spec.topology;
+        let cut_links = affected_links(partition, topology, None);
+        let unreachable = topology
+            .node_ids()
+            .filter(|node| cut_links.contains(&(HostId(1), *node)));
+        2 * unreachable.count() == topology.node_count
+    }
+
     fn observe(&mut self, event: &Event) {
         match event.kind {
             EventKind::FaultStart { fault, .. } => {
@@ -159,9 +153,73 @@ impl<'a> CoverageTracker<'a> {
                 self.on_fault_started(fault);
             }
             EventKind::FaultEnd { fault } => self.active.end(fault),
-            _ if self.nodes.get(event.host.index()).is_some() && event.host != HostId::WORLD => {
-                self.observe_node(event)
+            EventKind::Drop { reason, .. } => {
+                self.hit_if(
+                    reason == DropReason::Partition,
+                    CoveragePoint::MessageDroppedByPartition,
+                );
+                self.hit_if(reason == DropReason::Loss, CoveragePoint::MessageLost);
             }
+            _ if self.cluster.is_node(event.host) => self.observe_node(event),
+            _ => {}
+        }
+        self.cluster.apply(event);
+    }
+
+    fn observe_node(&mut self, event: &Event) {
+        let host = event.host;
+        match event.kind {
+            EventKind::Role {
+                role: Role::Candidate,
+                term,
+                ..
+            } => self.on_candidacy(host, term),
+            EventKind::Role {
+                role: Role::Leader,
+                scope,
+                ..
+            } => self.on_election(host, scope),
+            EventKind::Members {
+                voters,
+                joint,
+                learners,
+                ..
+            } => {
+                let members = Configuration {
+                    voters,
+                    joint,
+                    learners,
+                };
+                self.on_members(host, members);
+            }
+
+            EventKind::Send {
+                message,
+                class,
+                payload,
+                ..
+            } => self.on_send(host, message, class, payload),
+            EventKind::Deliver { message, class, .. } => self.on_delivery(host, message, class),
+
+            EventKind::Commit { upto } => {
+                self.commit_index = self.commit_index.max(upto.index);
+                self.hit_if(self.rejoining.contains(host), CoveragePoint::NodeWithNewDiskRejoined);
+                self.rejoining.remove(host);
+            }
+            EventKind::Truncate { .. } => self.hit(CoveragePoint::EntriesTruncated),
+            EventKind::SnapshotInstalled { .. } => self.on_snapshot_installed(host),
+            EventKind::JournalCompacted => self.hit(CoveragePoint::JournalCompacted),
+
+            EventKind::Sync { .. } => self.used_disk.insert(host),
+            EventKind::PowerOff { lost } => self.on_power_off(host, lost),
+            EventKind::Wipe => self.on_wipe(host),
+
+            EventKind::Start => self.powered_off.remove(host),
+            EventKind::Crash => {
+                self.hit_if(self.is_leader(host), CoveragePoint::LeaderCrashed);
+                self.receiving_snapshot.remove(host);
+            }
+            EventKind::Pause => self.hit_if(self.is_leader(host), CoveragePoint::LeaderPaused),
             _ => {}
         }
     }
@@ -169,114 +227,148 @@ impl<'a> CoverageTracker<'a> {
     fn on_fault_started(&mut self, fault: u32) {
         let kind = &self.spec.schedule.faults[fault as usize].kind;
         if kind.is_partition() {
-            let mid_commit = |host: &HostId| {
-                let node = &self.nodes[host.index()];
-                node.is_leader && node.last_index > node.commit_index && self.is_partitioned_from_majority(*host)
-            };
-            let occurred = self.node_ids().any(|host| mid_commit(&host));
-            self.hit_if(occurred, CoveragePoint::LeaderPartitionedMidCommit);
+            let is_mid_commit = self
+                .leaders()
+                .any(|(id, node)| node.last_index() > node.last_commit_index && self.is_partitioned_from_majority(id));
+            self.hit_if(is_mid_commit, CoveragePoint::LeaderPartitionedMidCommit);
             self.hit_if(self.is_joint(), CoveragePoint::JointConfigDuringPartition);
         }
 
+        if matches!(kind, FaultKind::Partition(_)) {
+            self.hit_if(self.splits_in_half(kind), CoveragePoint::ClusterSplitInHalf);
+        }
+
         if matches!(kind, FaultKind::Clock { .. }) {
-            let is_skewed = |host: HostId| self.active.clock_state(host) != Default::default();
-            let occurred = self
-                .node_ids()
-                .any(|host| self.nodes[host.index()].is_leader && is_skewed(host));
-            self.hit_if(occurred, CoveragePoint::ClockWrongOnLeader);
+            let is_skewed = self
+                .leaders()
+                .any(|(id, _)| self.active.clock_state(id) != Default::default());
+            self.hit_if(is_skewed, CoveragePoint::ClockWrongOnLeader);
         }
     }
 
-    fn on_power_off(&mut self, index: usize, lost_writes: u32) {
-        self.hit_if(lost_writes > 0, CoveragePoint::PowerLostBeforeSync);
+    fn on_candidacy(&mut self, host: HostId, term: u64) {
+        let candidates = self.candidates.entry(term).or_default();
+        let is_new = !candidates.contains(host);
+        candidates.insert(host);
 
-        let node = &mut self.nodes[index];
-        node.has_used_disk |= lost_writes > 0;
-        node.is_powered_off = node.has_used_disk;
+        let is_second = is_new && candidates.len() == 2;
+        self.hit_if(is_second, CoveragePoint::SplitVote);
+    }
 
-        let members = self.spec.topology.member_nodes();
-        let off: HostSet = members
-            .iter()
-            .filter(|member| self.nodes[member.index()].is_powered_off)
-            .collect();
-        let majority = members.len() / 2 + 1;
+    fn on_election(&mut self, host: HostId, scope: KeyScope) {
+        let node = self.cluster.node(host);
+        let leads_scope = |node: &NodeState| last_led_scope(node) == Some(scope);
+        if leads_scope(node) {
+            return;
+        }
+
+        let has_other_leader = self.cluster.nodes().iter().any(leads_scope);
+        let has_learner = node.members.is_some_and(|members| !members.learners.is_empty());
+        // Raft paper, figure 8.
+        let has_uncommitted_entries = node.last_index() > self.commit_index;
+        let is_during_install = !self.receiving_snapshot.is_empty();
+
+        self.hit_if(has_other_leader, CoveragePoint::TwoLeadersAtOnce);
+        self.hit_if(has_learner, CoveragePoint::ElectionWithLearner);
         self.hit_if(
-            off.contains(HostId(index as u16)) && off.len() == majority,
-            CoveragePoint::PowerLostOnMajority,
+            has_uncommitted_entries,
+            CoveragePoint::LeaderElectedWithUncommittedEntries,
         );
+        self.hit_if(is_during_install, CoveragePoint::ElectionDuringSnapshotInstall);
+        self.hit_if(self.wiped.contains(host), CoveragePoint::NodeWithNewDiskElected);
     }
 
-    fn on_role(&mut self, host: HostId, role: Role, term: u64, scope: KeyScope) {
-        if role == Role::Candidate {
-            let candidates = self.candidates.entry(term).or_default();
-            let is_new = !candidates.contains(host);
-            candidates.insert(host);
-            let is_second = is_new && candidates.len() == 2;
-            self.hit_if(is_second, CoveragePoint::SplitVote);
-        }
-
-        let index = host.index();
-        let leads_scope = |node: &NodeState| node.is_leader && node.scope == Some(scope);
-        if role == Role::Leader && !leads_scope(&self.nodes[index]) {
-            self.hit_if(self.nodes.iter().any(leads_scope), CoveragePoint::TwoLeadersAtOnce);
-            self.nodes[index].scope = Some(scope);
-
-            let receiving = self.nodes.iter().any(|node| node.is_receiving_snapshot);
-            self.hit_if(receiving, CoveragePoint::ElectionDuringSnapshotInstall);
-        }
-        self.nodes[index].is_leader = role == Role::Leader;
-    }
-
-    fn on_snapshot_installed(&mut self, host: HostId) {
-        self.nodes[host.index()].is_receiving_snapshot = false;
-        self.hit(CoveragePoint::SnapshotInstalled);
-
-        let newest = self
-            .nodes
-            .iter()
-            .filter(|node| node.is_leader)
-            .find_map(|node| node.members);
-        let is_learner = newest.is_some_and(|members| !members.voters.union(members.joint).contains(host));
-        self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
-    }
-
-    fn on_members(&mut self, index: usize, members: Configuration) {
-        let before = self.nodes[index].members.replace(members);
-        let changed = before.is_some_and(|before| before != members);
-        self.hit_if(changed && self.nodes[index].is_leader, CoveragePoint::MembersChanged);
+    fn on_members(&mut self, host: HostId, members: Configuration) {
+        let before = self.cluster.node(host).members;
+        let has_other_voters =
+            before.is_some_and(|before| before.voters != members.voters || before.joint != members.joint);
+        self.hit_if(has_other_voters && self.is_leader(host), CoveragePoint::MembersChanged);
 
         self.hit_if(
             !members.joint.is_empty() && self.has_partition(),
             CoveragePoint::JointConfigDuringPartition,
         );
+
+        let nodes = members.voters.union(members.joint).union(members.learners);
+        self.hit_if(nodes != self.spec.topology.all_nodes(), CoveragePoint::NodeRemoved);
     }
 
-    fn observe_node(&mut self, event: &Event) {
-        let index = event.host.index();
-        match event.kind {
-            EventKind::Role { role, term, scope } => self.on_role(event.host, role, term, scope),
-            EventKind::Append { at: position, .. } => self.nodes[index].last_index = position.index,
-            EventKind::Commit { upto } => self.nodes[index].commit_index = upto.index,
-            EventKind::Truncate { from } => {
-                self.nodes[index].last_index = from.saturating_sub(1);
-                self.hit(CoveragePoint::EntriesTruncated);
+    fn on_send(&mut self, host: HostId, message: MessageId, class: MessageKind, payload: u64) {
+        // The only other request of this class is empty.
+        let is_transfer = class == MessageKind::Other && payload != rng::hash_bytes(0, &[]);
+        self.hit_if(is_transfer, CoveragePoint::LeadershipTransferRequested);
+
+        let term = saved_term(self.cluster.node(host));
+        let first_messages = &mut self.first_messages[host.index()];
+        if first_messages.last().is_none_or(|(_, last_term)| *last_term != term) {
+            first_messages.push((message.number, term));
+        }
+    }
+
+    fn on_delivery(&mut self, host: HostId, message: MessageId, class: MessageKind) {
+        match class {
+            MessageKind::InstallSnapshot => self.receiving_snapshot.insert(host),
+            MessageKind::AppendEntries => {
+                self.hit_if(self.is_stale(message, host), CoveragePoint::AppendFromEarlierTerm)
             }
-            EventKind::Deliver {
-                class: MessageKind::InstallSnapshot,
-                ..
-            } => self.nodes[index].is_receiving_snapshot = true,
-            EventKind::SnapshotInstalled { .. } => self.on_snapshot_installed(event.host),
-            EventKind::Sync { .. } => self.nodes[index].has_used_disk = true,
-            EventKind::Start => self.nodes[index].is_powered_off = false,
-            EventKind::PowerOff { lost } => self.on_power_off(index, lost),
-            EventKind::Crash => {
-                self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderCrashed);
-                self.nodes[index].is_leader = false;
-                self.nodes[index].is_receiving_snapshot = false;
-            }
-            EventKind::Pause => self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderPaused),
-            EventKind::Members { voters, joint, .. } => self.on_members(index, Configuration { voters, joint }),
+            MessageKind::Vote => self.hit_if(self.is_stale(message, host), CoveragePoint::VoteRequestFromEarlierTerm),
             _ => {}
         }
     }
+
+    /// Returns whether `receiver` has a later term than the sender of `message` had when it sent it.
+    fn is_stale(&self, message: MessageId, receiver: HostId) -> bool {
+        let Some(first_messages) = self.first_messages.get(message.host.index()) else {
+            return false;
+        };
+        let sent = first_messages.iter().rfind(|(number, _)| *number <= message.number);
+        sent.is_some_and(|(_, term)| *term < saved_term(self.cluster.node(receiver)))
+    }
+
+    fn on_snapshot_installed(&mut self, host: HostId) {
+        self.receiving_snapshot.remove(host);
+        self.hit(CoveragePoint::SnapshotInstalled);
+
+        let newest = self.leaders().find_map(|(_, node)| node.members);
+        let is_learner = newest.is_some_and(|members| !members.voters.union(members.joint).contains(host));
+        self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
+    }
+
+    fn on_power_off(&mut self, host: HostId, lost_writes: u32) {
+        if lost_writes > 0 {
+            self.hit(CoveragePoint::PowerLostBeforeSync);
+            self.used_disk.insert(host);
+        }
+        if self.used_disk.contains(host) {
+            self.powered_off.insert(host);
+        }
+
+        let members = self.spec.topology.member_nodes();
+        let off = self.powered_off.intersection(members);
+        let majority = members.len() / 2 + 1;
+        self.hit_if(
+            off.contains(host) && off.len() == majority,
+            CoveragePoint::PowerLostOnMajority,
+        );
+    }
+
+    fn on_wipe(&mut self, host: HostId) {
+        self.wiped.insert(host);
+        self.rejoining.insert(host);
+
+        let is_majority = self.wiped.is_majority_of(self.spec.topology.member_nodes());
+        self.hit_if(is_majority, CoveragePoint::MajorityOfDisksReplaced);
+    }
+}
+
+/// Returns the keys of the node's last report, if it claims to lead them. A node that has given up one shard therefore
+/// counts as a leader only after its next claim, even if it still leads another.
+fn last_led_scope(node: &NodeState) -> Option<KeyScope> {
+    let claim = node.process.roles.last()?;
+    (claim.role == Role::Leader).then_some(claim.scope)
+}
+
+/// Returns the term of the node's vote, which it saves before it acts in that term.
+fn saved_term(node: &NodeState) -> u64 {
+    node.vote.map_or(0, |vote| vote.term)
 }

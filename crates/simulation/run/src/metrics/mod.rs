@@ -3,7 +3,6 @@
 pub(crate) mod coverage_counts;
 pub mod fault_spans;
 mod history_coverage_points;
-pub mod situations;
 pub(crate) mod write_outages;
 
 use crate::plan::RunPlan;

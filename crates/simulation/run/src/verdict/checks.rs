@@ -1,17 +1,18 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
+use super::counts::RunCounts;
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
 use super::inconclusive::fault_classification::skipped_faults;
 use super::inconclusive::fault_status::{FaultResult, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, RunCounters, RunOutcome, ServerMessages};
+use super::outcome::{CompletedRun, RunOutcome, ServerMessages};
 use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
 use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
-use crate::metrics::{coverage_counts, write_outages};
+use crate::metrics::write_outages;
 use crate::plan::RunPlan;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use crate::systems::{Cluster, Observability};
@@ -61,7 +62,8 @@ pub fn check_run(
     let results = input.run_checks(options)?;
     let split_brains = results.split_brains.clone();
     let concurrent_leaders = input.find_concurrent_leaders();
-    let (outcome, reasons) = input.decide(results, &concurrent_leaders);
+    let counts = input.count();
+    let (outcome, reasons) = input.decide(results, &concurrent_leaders, &counts);
     let exits = input.explained_exits().cloned().collect();
 
     let mut run = CompletedRun {
@@ -77,6 +79,7 @@ pub fn check_run(
         requests: BTreeMap::new(),
         responses: BTreeMap::new(),
         reasons,
+        coverage: counts.coverage,
         bytes_between_nodes: output.bytes_between_nodes,
         has_named_processes: output.has_named_processes,
         exits,
@@ -133,16 +136,19 @@ struct CheckResults {
 
 impl CheckInput<'_> {
     /// Returns the outcome, and the reasons for which the run is inconclusive.
-    fn decide(&self, results: CheckResults, leaders: &[ConcurrentLeaders]) -> (RunOutcome, Vec<InconclusiveReason>) {
-        let coverage = self.count_coverage_points();
-
+    fn decide(
+        &self,
+        results: CheckResults,
+        leaders: &[ConcurrentLeaders],
+        counts: &RunCounts,
+    ) -> (RunOutcome, Vec<InconclusiveReason>) {
         // A run that has ended early cannot pass, and its later faults have not started.
         let faults = if self.clients.has_ended_early {
             Vec::new()
         } else {
             self.fault_evidence().results()
         };
-        let mut reasons = self.inconclusive_reasons(&results, &faults, &coverage);
+        let mut reasons = self.inconclusive_reasons(&results, &faults, &counts.coverage);
         reasons.extend(self.find_untested_leader(leaders));
 
         let (mut table, missing_evidence) = promised_properties::list(self, &results.recovery.evidence, &faults);
@@ -157,7 +163,7 @@ impl CheckInput<'_> {
             reasons.extend(missing_evidence);
         }
 
-        let outcome = self.build_outcome(results, table, &reasons, &faults, coverage);
+        let outcome = self.build_outcome(results, table, &reasons, &faults, counts);
         (outcome, reasons)
     }
 
@@ -419,25 +425,6 @@ impl CheckInput<'_> {
         }
     }
 
-    /// Counts the coverage points that can be observed for the system.
-    fn count_coverage_points(&self) -> BTreeMap<CoveragePoint, u64> {
-        let spec = &self.plan.spec;
-        let trace = &self.output.trace;
-
-        let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
-        let own_stops = process_failures::count_own_stops(self.output, spec.tick);
-        coverage.insert(CoveragePoint::NodeStopped, own_stops);
-
-        let records_log = trace
-            .events
-            .iter()
-            .any(|event| matches!(event.kind, EventKind::Append { .. }));
-        if !self.properties.exposes_state && !records_log {
-            coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
-        }
-        coverage
-    }
-
     fn exit_causes(&self) -> ExitCauses<'_> {
         ExitCauses {
             output: self.output,
@@ -464,7 +451,7 @@ impl CheckInput<'_> {
         properties: PropertyTable,
         reasons: &[InconclusiveReason],
         faults: &[FaultResult],
-        coverage: BTreeMap<CoveragePoint, u64>,
+        counts: &RunCounts,
     ) -> RunOutcome {
         let RunPlan { spec, load } = self.plan;
         let trace = &self.output.trace;
@@ -474,7 +461,6 @@ impl CheckInput<'_> {
         let mut fault_kinds = BTreeSet::new();
         fault_kinds.extend(self.plan.faults().iter().map(|fault| fault.kind.id()));
 
-        let counters = self.count_events(coverage[&CoveragePoint::NodeStopped]);
         let early_end = self.clients.has_ended_early.then_some(self.output.ended);
         let scripted = self.scripted_history();
         let overlaps = schism_checks::leader_tenures::overlaps(trace);
@@ -520,12 +506,12 @@ impl CheckInput<'_> {
             nodes: spec.topology.node_count,
             // `HostId::WORLD` is not a real host.
             hosts: spec.topology.host_count() - 1,
-            counters,
+            counters: counts.events,
             server_messages: self.count_server_messages(),
             fault_kinds,
             untested_faults: untested_kinds(faults),
             untested_features: self.clients.untested_features.clone(),
-            coverage,
+            coverage: self.listed_coverage(&counts.coverage),
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),
         };
@@ -549,14 +535,6 @@ impl CheckInput<'_> {
         violations
     }
 
-    /// Counts the events of the trace. `own_stops` is the number of times that a node stopped by itself.
-    fn count_events(&self, own_stops: u64) -> RunCounters {
-        let mut counters = metrics::count_events(&self.output.trace, &self.plan.spec.schedule);
-        // A node that stops by itself also records a crash.
-        counters.crashes = counters.crashes.saturating_sub(own_stops);
-        counters
-    }
-
     /// The traffic of other systems is not counted, because it may consist of TCP segments instead of messages.
     fn count_server_messages(&self) -> Option<ServerMessages> {
         if self.properties.observability != Observability::NodeProtocol {
@@ -566,7 +544,7 @@ impl CheckInput<'_> {
     }
 
     /// Returns the exits that were intended or that a fault explains.
-    fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
+    pub(super) fn explained_exits(&self) -> impl Iterator<Item = &NodeExit> {
         self.output
             .exits
             .iter()

@@ -11,12 +11,14 @@
 //! * `membership_history`: the voters of which a majority is needed at each time.
 //! * `connected_majorities`: the majorities that stayed connected despite faults.
 //! * `second_leaders`: what two simultaneous leaders did with the clients' writes.
+//! * `counts`: the events and the coverage points that occurred.
 //! * [`inconclusive`]: the requirements that a run did not meet.
 //! * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
 //! * `outcome`: the results.
 
 pub mod checks;
 mod connected_majorities;
+mod counts;
 mod data_loss;
 pub(crate) mod exit_causes;
 mod findings;

@@ -54,6 +54,8 @@ pub struct CompletedRun {
     /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
     /// [`RunOutcome::inconclusive`].
     pub reasons: Vec<InconclusiveReason>,
+    /// The hit count of every coverage point, of which [`RunOutcome::coverage`] lists some.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
     /// Whether any node has a process that faults can target by name.
@@ -378,7 +380,7 @@ pub struct RunOutcome {
     /// The features that the system turned out to lack, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub untested_features: BTreeMap<String, String>,
-    /// The hit count of each coverage point that can be observed for the system.
+    /// The hit count of each coverage point that is [listed](CoveragePoint::listing) for the run.
     pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The number of processes that met each Antithesis assertion that should be met, by message.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -210,18 +210,12 @@ fn is_about_violations(summary: &SweepSummary) -> bool {
 
 /// Lists the coverage points that some seeds have reached, and those that none has.
 fn write_coverage_points(text: &mut TextBuilder, summary: &SweepSummary) {
-    let mut covered = Vec::new();
-    let mut uncovered = Vec::new();
-    for (point, seeds) in &summary.coverage {
-        if *seeds > 0 {
-            covered.push(format!("{} {seeds}", point.label()));
-        } else {
-            uncovered.push(point.label());
-        }
+    let points = summary.coverage.points();
+    let covered = summary.coverage.describe_covered(&points);
+    if !covered.is_empty() {
+        write_metric(text, "covered", format!("(number of seeds) {covered}"));
     }
-
-    write_metric(text, "covered", format_list("(number of seeds) ", covered.into_iter()));
-    write_metric(text, "not covered", uncovered.join(", "));
+    write_metric(text, "not covered", summary.coverage.describe_uncovered(&points));
 }
 
 /// Lists which coverage points, assertions, operator commands, pairs of faults and settings the seeds have reached.
@@ -410,7 +404,7 @@ mod tests {
     #[test]
     fn uncovered_points_of_a_pass_are_described_in_words() {
         let mut summary = passing_summary();
-        summary.coverage.insert(CoveragePoint::LeaderCrashed, 0);
+        summary.coverage.add_run(&[(CoveragePoint::LeaderCrashed, 0)].into());
 
         let text = summary.to_text(TerminalStyle::PLAIN);
         assert!(text.ends_with("not covered  leader crash\n"), "{text}");

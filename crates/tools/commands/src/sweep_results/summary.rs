@@ -5,8 +5,8 @@ use crate::CommandStatus;
 use schism_checks::{CheckName, Verdict};
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::FaultKindId;
+use schism_report::coverage_counts::CoverageCounts;
 use schism_run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
-use schism_scenario::CoveragePoint;
 use schism_search::sweep::{SeedReport, SeedTally, TallyRule};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::time::DurationExt;
@@ -85,7 +85,7 @@ pub(crate) struct SweepSummary {
     #[serde(flatten)]
     pub counters: RunCounters,
     /// The number of seeds that reached each coverage point.
-    pub coverage: BTreeMap<CoveragePoint, u64>,
+    pub coverage: CoverageCounts,
     /// The number of processes that met each assertion that should be met, by message.
     pub sometimes: BTreeMap<String, u64>,
     /// The number of times that each of the system's operator commands succeeded.
@@ -268,14 +268,7 @@ impl SweepSummary {
             progress.covered = progress.numbers.len() as u64;
         }
 
-        for (point, count) in &outcome.coverage {
-            // A point that is never reached also needs an entry, so that it is reported.
-            let seeds = self.coverage.entry(*point).or_default();
-            if *count > 0 {
-                *seeds += 1;
-            }
-        }
-
+        self.coverage.add_run(&outcome.coverage);
         add_counts(&mut self.sometimes, &outcome.sometimes);
         add_counts(&mut self.commands, &outcome.commands);
         self.fault_kind_sets.insert(outcome.fault_kinds.clone());

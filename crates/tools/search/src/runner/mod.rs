@@ -19,12 +19,12 @@ use schism_report::TerminalStyle;
 use schism_report::failure::write_failure;
 use schism_report::recording_file::encode_trace;
 use schism_report::text::TextBuilder;
-use schism_run::metrics::situations::{self, Situation};
 use schism_run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute_catching_panics};
-use schism_scenario::{Generator, Measurement, Recording, RunSpec, ScriptedOp};
+use schism_scenario::{CoveragePoint, Generator, Measurement, Recording, RunSpec, ScriptedOp};
 use schism_sim::host::program_inputs::ProgramInputs;
 use schism_trace::kv::Op;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A way to execute the runs of one system. It may be called from several threads at once.
 pub trait Runner: Sync {
@@ -57,8 +57,6 @@ pub struct Capture {
     pub trace: bool,
     /// Whether to return the measurement.
     pub measurement: bool,
-    /// Whether to return the situations that the run reached.
-    pub situations: bool,
     /// Whether to return the [report of a failure](write_failure).
     pub report: bool,
 }
@@ -90,8 +88,8 @@ pub struct RunSummary {
     pub trace: Option<Vec<u8>>,
     /// The times and features of the system, if requested.
     pub measurement: Option<Measurement>,
-    /// The situations that the run reached, if requested.
-    pub situations: Option<Vec<Situation>>,
+    /// The hit count of every coverage point, also of those that the outcome does not list.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
     /// The report of a failure, if requested.
     pub report: Option<String>,
 }
@@ -110,12 +108,12 @@ impl RunSummary {
             probes: if is_recorded { list_probes(&run) } else { Vec::new() },
             trace: capture.trace.then(|| encode_trace(&run.trace, "")),
             measurement: capture.measurement.then(|| Measurement::from(&run)),
-            situations: capture.situations.then(|| situations::find(&run)),
             report: capture
                 .report
                 .then(|| TextBuilder::build(TerminalStyle::PLAIN, |text| write_failure(&run, text))),
             outcome: run.outcome,
             inputs: run.inputs,
+            coverage: run.coverage,
         }
     }
 }
