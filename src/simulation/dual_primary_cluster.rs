@@ -8,8 +8,8 @@ use crate::shared::Shared;
 use crate::storage::Storage;
 use futures_util::FutureExt;
 use schism_run::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SiteNodes,
-    SystemCapabilities, SystemProperties, SystemUnderTest,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, RoleNames,
+    SiteNodes, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_sim::disk::block_device::MemoryDevice;
 use schism_sim::executor::host_task::ProcessFuture;
@@ -91,6 +91,10 @@ impl Cluster for DualPrimaryCluster {
             election_timeout: None,
             max_round_trip: None,
         }
+    }
+
+    fn role_names(&self) -> RoleNames {
+        RoleNames::PrimaryAndBackup
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {

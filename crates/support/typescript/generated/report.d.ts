@@ -32,8 +32,9 @@ declare module "#json" {
   export type RequestSpanTable = { span_kinds: Array<[SpanKind, string]>, rows: Array<Array<number>> };
   export type ResolvedFault = { fault: number, host: HostId, links: Array<[HostId, HostId]> };
   export type RunData = { outcome: OutcomeSummary, because: string | null, as_expected: boolean, safety_checks:
-    Array<boolean>, names: Array<string>, nodes: number, resolved: Array<ResolvedFault>, events: EventData, operations:
-    ColumnTable, spans: RequestSpanTable, overlaps: Array<OverlapData>, split_brains: Array<OverlapData> };
+    Array<boolean>, names: Array<string>, nodes: number, leader_name: string, resolved: Array<ResolvedFault>, events:
+    EventData, operations: ColumnTable, spans: RequestSpanTable, overlaps: Array<OverlapData>, split_brains:
+    Array<OverlapData> };
   export type ScenarioData = { name: string, title: string, description: string, duration_ns: number, sites:
     Array<SiteData>, names: DisplayNames, sale: boolean };
   export type ShownRun = { name: string, title: string, data: string };

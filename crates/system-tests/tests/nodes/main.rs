@@ -10,8 +10,10 @@ mod test_attribute;
 mod untested_requests;
 
 use schism_checks::{CheckName, Verdict};
+use schism_commands::report::text_timeline::render_timeline;
 use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
+use schism_report::TerminalStyle;
 use schism_run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, run};
 use schism_scenario::Scenario;
 use std::path::Path;
@@ -161,6 +163,23 @@ fn java_echo_passes() {
     let out = dir.path().display().to_string();
     let command = format!("java -cp '{out}' Echo");
     assert_compiled_echo_passes("javac", &["-d", &out], ["java/Echo.java", "java/Node.java"], &command);
+}
+
+#[test]
+fn timeline_names_roles_as_the_program_does_whatever_its_command_line() {
+    let timeline = |role: &str, argument: &str| {
+        let code = format!("node.on_init(lambda: node.role('{role}'))\nnode.run()");
+        let (_dir, command) = write_python_program(&code);
+        let command = format!("{command} {argument}");
+        let run = run_program(ONE_SECOND, &command, NodeService::LinKv, 1).expect("the run failed");
+        render_timeline(&[run], TerminalStyle::PLAIN)
+    };
+
+    let leader = timeline("leader", "no_primary");
+    assert!(leader.contains("L leader") && !leader.contains("backup"), "{leader}");
+
+    let primary = timeline("primary", "other");
+    assert!(primary.contains("P primary"), "{primary}");
 }
 
 /// Writes a single-node store that saves every write and then executes the Python statement in `sync`.

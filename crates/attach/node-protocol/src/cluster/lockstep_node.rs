@@ -333,7 +333,7 @@ impl RunningNode<'_> {
         self.term = term;
         let role = parse_role(name);
         if role == Role::Leader {
-            self.cluster.record_leader(self.host, term);
+            self.cluster.record_leader(self.host, term, name);
         }
         self.host.record_role(role, KeyScope::All, term);
         self.host.sim_state().recorder().label_last_event(self.host.id(), name);

@@ -54,7 +54,7 @@ use output_parser::NodeOutput;
 use raft_report::ReportedLog;
 use schism_run::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
-    PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties, SystemUnderTest,
+    PromisedAvailability, PromisedConsistency, RoleNames, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, SimStateAccess, lock};
@@ -85,6 +85,8 @@ pub(crate) struct ClusterState {
     requests: RequestTracker,
     /// The nodes that have reported being leader, by term.
     leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
+    /// The terms in which the nodes report their roles.
+    role_names: Mutex<RoleNames>,
     /// The Raft log that each node last reported.
     raft_logs: Mutex<BTreeMap<HostId, ReportedLog>>,
     /// The node that each final read is meant for, by operation ID.
@@ -113,6 +115,7 @@ impl NodesCluster {
             router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
+            role_names: Mutex::new(RoleNames::LeaderAndFollower),
             raft_logs: Mutex::default(),
             final_reads: Mutex::default(),
             abort_reason: Mutex::default(),
@@ -198,9 +201,12 @@ impl ClusterState {
         PromisedConsistency::Eventual { within }
     }
 
-    /// Records that `host` has reported being leader in `term`.
-    pub(crate) fn record_leader(&self, host: &Host, term: u64) {
+    /// Records that `host` has reported being leader in `term`, and that it calls this role `name`.
+    pub(crate) fn record_leader(&self, host: &Host, term: u64, name: &str) {
         lock(&self.leaders).entry(term).or_default().insert(host.id());
+        if name.eq_ignore_ascii_case(RoleNames::PrimaryAndBackup.leader()) {
+            *lock(&self.role_names) = RoleNames::PrimaryAndBackup;
+        }
     }
 
     /// Records that a process has started on `host`.
@@ -248,6 +254,10 @@ impl Cluster for NodesCluster {
             election_timeout: None,
             max_round_trip: None,
         }
+    }
+
+    fn role_names(&self) -> RoleNames {
+        *lock(&self.shared.role_names)
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {

@@ -7,6 +7,7 @@
 pub mod client_protocol;
 mod properties;
 pub mod registry;
+mod role_names;
 mod system_under_test;
 pub(crate) mod target_and_checker;
 
@@ -31,6 +32,7 @@ use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
+pub use role_names::RoleNames;
 pub use system_under_test::SystemUnderTest;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
@@ -51,6 +53,11 @@ pub trait Cluster: SystemUnderTest {
     /// Returns the name by which reports know the entry of [`Cluster::node_state`] with `key`.
     fn name_state_field(&self, key: Key) -> String {
         key.to_string()
+    }
+
+    /// Returns the names by which reports call the roles of the nodes. Called after the run.
+    fn role_names(&self) -> RoleNames {
+        RoleNames::LeaderAndFollower
     }
 
     /// Returns whether `key` may be among the keys that a leader of `scope` serves.

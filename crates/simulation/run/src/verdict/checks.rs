@@ -71,6 +71,7 @@ pub fn check_run(
         plan,
         outcome,
         message_faults: output.message_faults,
+        role_names: target.cluster.role_names(),
         trace: output.trace,
         history,
         attempts: clients.attempts,

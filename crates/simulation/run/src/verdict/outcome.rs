@@ -6,6 +6,7 @@ use super::property_table::PropertyTable;
 use super::second_leaders::ConcurrentLeaders;
 use crate::clients::attempt_log::AttemptRecord;
 use crate::plan::RunPlan;
+use crate::systems::RoleNames;
 use schism_checks::history::{History, Operation};
 use schism_checks::leader_tenures::LeaderOverlap;
 use schism_checks::{CheckName, Verdict, Violation};
@@ -37,6 +38,8 @@ pub struct CompletedRun {
     pub outcome: RunOutcome,
     /// The faults that were applied to individual messages.
     pub message_faults: Vec<MessageFault>,
+    /// The names that the system gives to the roles in the trace.
+    pub role_names: RoleNames,
     /// Every event, in order.
     pub trace: Trace,
     /// The clients' requests and responses.

@@ -42,7 +42,7 @@ use node::PrimaryBackupNode;
 use replica::Replica;
 use safety_rules::{CorrectRules, PrimaryBackupRules};
 use schism_run::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency,
+    Cluster, Deployment, ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, RoleNames,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_sim::executor::host_task::ProcessFuture;
@@ -130,6 +130,13 @@ impl Cluster for PrimaryBackupCluster {
             executor: ExecutorRequirement::Any,
             election_timeout: None,
             max_round_trip: None,
+        }
+    }
+
+    fn role_names(&self) -> RoleNames {
+        match self.config.policy {
+            ReplicationPolicy::Lease => RoleNames::LeaderAndFollower,
+            ReplicationPolicy::Asynchronous | ReplicationPolicy::Synchronous => RoleNames::PrimaryAndBackup,
         }
     }
 

@@ -90,21 +90,18 @@ impl NodeMark {
     }
 
     /// Returns the character that the rows of `run` show for this mark, and its meaning.
-    fn describe(self, run: &CompletedRun) -> (char, &'static str) {
-        // The roles follow the system's own name. Raft and most other systems call them leader and follower.
-        let has_primary = run.outcome.system.contains("primary");
+    fn describe(self, run: &CompletedRun) -> (char, String) {
+        let leader = run.role_names.leader();
+        let initial = leader.chars().next().expect("a role has a name");
 
         match self {
-            NodeMark::Leader if has_primary => ('P', "primary"),
-            NodeMark::Leader => ('L', "leader"),
-            NodeMark::LeaderOfSomeKeys if has_primary => ('p', "primary of some keys"),
-            NodeMark::LeaderOfSomeKeys => ('l', "leader of some keys"),
-            NodeMark::Candidate => ('c', "candidate"),
-            NodeMark::Crashed => ('x', "crashed"),
-            NodeMark::Paused => ('~', "paused"),
-            NodeMark::Follower if has_primary => ('.', "backup"),
-            NodeMark::Follower if reports_roles(&run.trace) => ('.', "follower"),
-            NodeMark::Follower => ('.', "running"),
+            NodeMark::Leader => (initial.to_ascii_uppercase(), leader.into()),
+            NodeMark::LeaderOfSomeKeys => (initial, format!("{leader} of some keys")),
+            NodeMark::Candidate => ('c', "candidate".into()),
+            NodeMark::Crashed => ('x', "crashed".into()),
+            NodeMark::Paused => ('~', "paused".into()),
+            NodeMark::Follower if reports_roles(&run.trace) => ('.', run.role_names.follower().into()),
+            NodeMark::Follower => ('.', "running".into()),
         }
     }
 

@@ -88,7 +88,7 @@ export function buildRun(page, raw, index, minEnd = 0) {
   run.overlaps = raw.overlaps.map(toGroupSpan);
   run.splitBrains = raw.split_brains.map(toGroupSpan);
   run.tenures = findTenures(run.roles);
-  run.leaderLabel = run.tenures[0]?.label ?? (run.system.includes("primary") ? "primary" : "leader");
+  run.leaderLabel = run.tenures[0]?.label ?? raw.leader_name;
   run.voterSets = findVoterSets(run);
 
   run.safetyViolations = raw.outcome.violations

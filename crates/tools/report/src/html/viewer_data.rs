@@ -273,6 +273,8 @@ struct RunData<'a> {
     safety_checks: Vec<bool>,
     names: &'a [String],
     nodes: usize,
+    /// What the system calls a leader.
+    leader_name: &'static str,
     resolved: Vec<ResolvedFault>,
     #[serde(serialize_with = "serialize_events")]
     #[cfg_attr(test, ts(as = "super::event_data::EventData<'a>"))]
@@ -346,6 +348,7 @@ impl RunData<'_> {
             safety_checks: outcome.violations.iter().map(|found| found.check.is_safety()).collect(),
             names: &run.trace.names,
             nodes: run.trace.nodes,
+            leader_name: run.role_names.leader(),
             resolved: resolve_faults(run),
             events: run,
             operations: run,
