@@ -99,7 +99,8 @@ fn dual_primary_split_brains_with_two_nodes_and_one_partition() {
         panic!("the testbed has no explanation");
     };
     println!("{explanation:?}");
-    assert_eq!(explanation.outcome.most_specific_failure(), Some(CheckName::SplitBrain));
+    let explained = explanation.outcome.unwrap();
+    assert_eq!(explained.most_specific_failure(), Some(CheckName::SplitBrain));
 }
 
 #[test]

@@ -11,7 +11,9 @@ use schism_property_tests::{
 use schism_report::terminal_style::wrap_text;
 use schism_run::generator::declared_system;
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
+use schism_search::failure::FailureFiles;
 use schism_search::runner::Runner;
+use schism_search::test_options::TestOptions;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -69,20 +71,49 @@ fn search(location: &TestLocation, cases: u32, system: &dyn TestedSystem) -> Res
     let coverage = check_property(location.file, system, cases)?.without(&STORE_POINTS);
 
     let excluded = system.excluded_faults();
-    let mut schedules = every_schedule(SMALL_SCHEDULES);
-    schedules.retain(|schedule| !needs_any(schedule, &excluded));
-    if !excluded.contains(&FaultKindId::PowerLoss) {
-        schedules.extend(power_loss_schedules());
-    }
-
-    let outcomes = check_schedules(&schedules, system, is_safe_and_recovers)?;
-    let passed_schedules = outcomes.iter().filter(|outcome| outcome.is_conclusive()).count();
+    let schedules = check_fixed_schedules(system, &excluded)?;
     coverage.check()?;
 
     // libtest hides what a passing test prints with `eprintln!`. The summary is informational, so errors are ignored.
-    let summary = summarize(location.function, &coverage, passed_schedules, &excluded);
+    let summary = summarize(location.function, &coverage, &schedules, &excluded);
     let _ = writeln!(std::io::stderr(), "{}", wrap_text(&summary, LINE_WIDTH, 2));
     Ok(())
+}
+
+/// The results of the schedules that follow the generated cases.
+#[derive(Default)]
+struct ScheduleCounts {
+    passed: u64,
+    /// The schedules of power losses that were inconclusive, if they were the majority.
+    missed_power_losses: u64,
+}
+
+/// Runs the schedules that need none of the `excluded` faults.
+fn check_fixed_schedules(system: &dyn TestedSystem, excluded: &[FaultKindId]) -> Result<ScheduleCounts, Failure> {
+    let count_passed = |schedules: &[Schedule]| {
+        let outcomes = check_schedules(schedules, system, is_safe_and_recovers)?;
+        Ok(outcomes.iter().filter(|outcome| outcome.is_conclusive()).count() as u64)
+    };
+
+    let mut counts = ScheduleCounts::default();
+    let mut enumerated = every_schedule(SMALL_SCHEDULES);
+    enumerated.retain(|schedule| !needs_any(schedule, excluded));
+    if !enumerated.is_empty() {
+        counts.passed += count_passed(&enumerated)?;
+    }
+    if excluded.contains(&FaultKindId::PowerLoss) {
+        return Ok(counts);
+    }
+
+    match count_passed(&power_loss_schedules()) {
+        // A store in memory makes no disk operations to interrupt, so the other schedules must be enough.
+        Err(Failure::Inconclusive { tried, conclusive, .. }) if counts.passed > 0 => {
+            counts.passed += conclusive;
+            counts.missed_power_losses = tried - conclusive;
+        }
+        result => counts.passed += result?,
+    }
+    Ok(counts)
 }
 
 fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
@@ -90,9 +121,10 @@ fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
     bound.is_some_and(|bound| kinds.iter().any(|kind| bound.uses(*kind)))
 }
 
-fn summarize(test: &str, coverage: &Coverage, schedules: usize, excluded: &[FaultKindId]) -> String {
+fn summarize(test: &str, coverage: &Coverage, schedules: &ScheduleCounts, excluded: &[FaultKindId]) -> String {
     let cases = coverage.cases();
-    let mut summary = format!("{test}: {cases} generated cases and {schedules} enumerated schedules passed.");
+    let passed = schedules.passed;
+    let mut summary = format!("{test}: {cases} generated cases and {passed} enumerated schedules passed.");
 
     let covered = coverage.describe_covered(&SUMMARY_POINTS);
     if !covered.is_empty() {
@@ -102,6 +134,10 @@ fn summarize(test: &str, coverage: &Coverage, schedules: usize, excluded: &[Faul
     let uncovered = coverage.describe_uncovered();
     if !uncovered.is_empty() {
         summary += &format!(" Not covered: {uncovered} (run more cases).");
+    }
+    let missed = schedules.missed_power_losses;
+    if missed > 0 {
+        summary += &format!(" Not tested: {missed} schedules of power losses (too few disk operations).");
     }
     if !excluded.is_empty() {
         let names: Vec<String> = excluded.iter().map(ToString::to_string).collect();
@@ -118,10 +154,6 @@ struct TestedApplication<'a, A> {
 }
 
 impl<A: Application> TestedSystem for TestedApplication<'_, A> {
-    fn name(&self) -> String {
-        self.runner.name()
-    }
-
     fn declaration(&self, _settings: &RunSettings) -> DeclaredSystem {
         self.declaration.clone()
     }
@@ -130,8 +162,12 @@ impl<A: Application> TestedSystem for TestedApplication<'_, A> {
         Box::new(self.runner)
     }
 
-    fn output_dir(&self) -> PathBuf {
-        self.runner.output_dir().to_owned()
+    fn options(&self) -> TestOptions {
+        self.runner.options()
+    }
+
+    fn failure_files(&self) -> FailureFiles {
+        self.runner.failure_files()
     }
 
     fn replay_command(&self, recording: &Path) -> String {
@@ -142,8 +178,8 @@ impl<A: Application> TestedSystem for TestedApplication<'_, A> {
         settings.crash_model = Some(self.crash_model);
     }
 
-    fn shrink_budget_ms(&self) -> Option<u64> {
-        self.runner.shrink_budget_ms()
+    fn write_html_report(&self, spec: &RunSpec, recording: &Path) -> Option<PathBuf> {
+        self.runner.write_html_report(spec, recording)
     }
 
     fn simplify(&self, spec: RunSpec, still_fails: &dyn Fn(&RunSpec) -> bool) -> RunSpec {

@@ -5,10 +5,12 @@
 //! commands come last.
 
 use crate::repro_command::repro_command;
-use crate::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
-use crate::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
+use crate::test_settings::{REPLAY_VAR, TestSettings};
 use schism_report::terminal_style::wrap_text;
 use schism_scenario::shrink::{ShrinkResult, join_check_names};
+use schism_search::failure::MinimizedRun;
+use schism_search::test_options::{SAVE_VAR, SHRINK_VAR};
 use schism_trace::rng::seed_range::SEED_ENV_VAR;
 use std::path::Path;
 
@@ -172,15 +174,14 @@ fn format_evidence(explanation: &str) -> Vec<String> {
 
 /// Returns the commands that reproduce a failure, and the paths of the files that were written for it.
 fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
-    let replay_command = |file: &Path| repro_command(test, REPLAY_VAR, &display_path(test, file));
     let first_command = match &failing.origin {
         RunOrigin::Seed { seed, .. } => format!("reproduce: {}", repro_command(test, SEED_ENV_VAR, &seed.to_string())),
-        RunOrigin::Regression(file) | RunOrigin::Replay(file) => format!("replay: {}", replay_command(file)),
+        RunOrigin::Regression(file) | RunOrigin::Replay(file) => format!("replay: {}", replay_command(test, file)),
     };
 
     let mut lines = vec![first_command];
-    if let Some(minimized) = &failing.minimized {
-        lines.push(format!("minimized: {}", replay_command(&minimized.file)));
+    if let Some(file) = &failing.minimized_file {
+        lines.push(format!("minimized: {}", replay_command(test, file)));
     }
     if let Some(page) = &failing.details.html_report {
         lines.push(format!("report:    {}", display_path(test, page)));
@@ -214,8 +215,13 @@ fn wrap_lines(text: &str, max_lines: usize, indent: usize) -> Vec<String> {
     lines
 }
 
+/// Returns the shell command with which `test` replays the recording in `file`.
+pub(crate) fn replay_command(test: &TestSettings, file: &Path) -> String {
+    repro_command(test, REPLAY_VAR, &display_path(test, file))
+}
+
 /// Formats `path` relative to the package root, which is the test's working directory.
-pub(crate) fn display_path(test: &TestSettings, path: &Path) -> String {
+fn display_path(test: &TestSettings, path: &Path) -> String {
     path.strip_prefix(test.location.manifest_dir)
         .unwrap_or(path)
         .display()

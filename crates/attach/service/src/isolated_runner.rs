@@ -10,14 +10,14 @@ use crate::duplicate_writes::find_duplicate_write;
 use crate::service_adapter::TestInstance;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::{HTML_VAR, Isolation, TestSettings};
-use crate::{node_logs, repro_command};
+use crate::{failure_report, node_logs, repro_command};
 use schism_checks::{CheckName, SearchBudget};
 use schism_report::atomic_file::write_atomic;
 use schism_report::html::render_html_report;
 use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
 use schism_scenario::{RunSettings, RunSpec};
 use schism_search::runner::{Capture, RunRequest, RunSummary, watchdog};
-use schism_search::sweep::worker_process::WorkerProcess;
+use schism_search::worker::worker_process::WorkerProcess;
 use schism_sim::disk::data_dir;
 use schism_sim::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
 use schism_sim::executor::{output_attribution, panic_capture};
@@ -106,6 +106,8 @@ struct IsolatedRequest {
     run: RunRequest,
     capture: Capture,
     visibility: Visibility,
+    /// The file from which the run comes, if its seed does not repeat it.
+    recording_file: Option<PathBuf>,
     /// The parent of the nodes' data directories, if the process may mount file systems.
     data_dirs: Option<PathBuf>,
 }
@@ -131,6 +133,17 @@ impl IsolatedRunner {
         capture: Capture,
         visibility: Visibility,
     ) -> Result<TestRun, RunError> {
+        self.run_from(None, run, capture, visibility)
+    }
+
+    /// Executes one run. If it comes from a `recording_file`, its HTML report has the command that replays that.
+    pub(crate) fn run_from(
+        self: &Arc<Self>,
+        recording_file: Option<&Path>,
+        run: RunRequest,
+        capture: Capture,
+        visibility: Visibility,
+    ) -> Result<TestRun, RunError> {
         // A request that says where to mount the data directories is run in a mount namespace.
         let uses_mounts = self.needs_mounts.load(Ordering::Relaxed);
         let data_dirs = uses_mounts.then(|| self.output_dir.join("folders"));
@@ -138,6 +151,7 @@ impl IsolatedRunner {
             run,
             capture,
             visibility,
+            recording_file: recording_file.map(Path::to_owned),
             data_dirs,
         };
         if self.settings.isolation == Isolation::Thread {
@@ -149,7 +163,7 @@ impl IsolatedRunner {
             Err(error) if error.class == ErrorClass::NoMountNamespace && !uses_mounts => {
                 check_can_mount().map_err(|reason| RunError::new(ErrorClass::MissingRequirement, reason))?;
                 self.needs_mounts.store(true, Ordering::Relaxed);
-                self.run(request.run, capture, visibility)
+                self.run_from(recording_file, request.run, capture, visibility)
             }
             result => result,
         }
@@ -191,6 +205,7 @@ impl IsolatedRunner {
             run,
             capture,
             visibility,
+            recording_file,
             data_dirs,
         } = request;
         let spec = run.into_spec()?;
@@ -209,7 +224,7 @@ impl IsolatedRunner {
             data_dir::init_run(data_dirs);
             progress.install();
 
-            let result = runner.execute(&spec, capture, visibility);
+            let result = runner.execute(&spec, capture, visibility, recording_file.as_deref());
             // The receiver is gone if the watchdog has abandoned the run.
             let _ = sender.send(result);
         };
@@ -219,7 +234,7 @@ impl IsolatedRunner {
             .map_err(internal_error)?;
 
         let limit = watchdog::DEFAULT_LIMIT;
-        match watchdog::wait(&receiver, limit, || watched_progress.current_step()) {
+        match watchdog::wait(&receiver, limit, &|| true, || watched_progress.current_step()) {
             Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(watchdog::hang_error(limit, RUNS_PROGRAMS.load(Ordering::Relaxed))),
             Err(RecvTimeoutError::Disconnected) => {
@@ -228,7 +243,13 @@ impl IsolatedRunner {
         }
     }
 
-    fn execute(&self, spec: &RunSpec, capture: Capture, visibility: Visibility) -> Result<TestRun, RunError> {
+    fn execute(
+        &self,
+        spec: &RunSpec,
+        capture: Capture,
+        visibility: Visibility,
+        recording_file: Option<&Path>,
+    ) -> Result<TestRun, RunError> {
         let mut options = RunOptions::default();
         options.budget = self.settings.budget;
         let simulate = || {
@@ -251,7 +272,11 @@ impl IsolatedRunner {
             }
         };
 
-        let details = self.describe(&run, &target, visibility)?;
+        let mut details = self.describe(&run, &target, visibility)?;
+        if visibility >= Visibility::Page && is_html_requested() && !run.outcome.violations.is_empty() {
+            details.html_report = self.write_html_report(&run, recording_file);
+        }
+
         let has_event = |is_wanted: fn(EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(event.kind));
         Ok(TestRun {
             records_roles: schism_run::cluster_state::reports_roles(&run.trace),
@@ -278,20 +303,22 @@ impl IsolatedRunner {
         let logs = attempt_report::describe_operations(run, target);
         let duplicate = explain_by_duplicate(run, &logs, target, self.settings.budget)?;
         let until = certificate.at.unwrap_or(ScenarioTime::NEVER);
-        let writes_html = visibility >= Visibility::Page && std::env::var(HTML_VAR).is_ok_and(|value| value != "0");
 
         Ok(RunDetails {
             sites,
             table: attempt_report::format_table(&run.history, &logs, &certificate.operations, until),
             attempts: attempt_report::format_retries(&run.history, &logs, &certificate.operations, duplicate),
-            html_report: if writes_html { self.write_html_report(run) } else { None },
+            html_report: None,
         })
     }
 
     /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
-    fn write_html_report(&self, run: &CompletedRun) -> Option<PathBuf> {
+    fn write_html_report(&self, run: &CompletedRun, recording_file: Option<&Path>) -> Option<PathBuf> {
         let seed = run.outcome.seed.to_string();
-        let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &seed);
+        let command = match recording_file {
+            Some(file) => failure_report::replay_command(&self.settings, file),
+            None => repro_command::repro_command(&self.settings, SEED_ENV_VAR, &seed),
+        };
         let html = render_html_report(std::slice::from_ref(run), None, &command);
 
         let name = format!("{}-{seed}.html", self.settings.location.function);
@@ -381,6 +408,11 @@ impl IsolatedRunner {
             Err(_) => Err(RunError::new(ErrorClass::Crashed, describe_early_exit(status, &tail))),
         }
     }
+}
+
+/// Returns `true` if the user has asked for the HTML report of a failure.
+pub(crate) fn is_html_requested() -> bool {
+    std::env::var(HTML_VAR).is_ok_and(|value| value != "0")
 }
 
 /// Returns `true` for `n1`, `n2` and so on.

@@ -24,7 +24,6 @@ mod consistency;
 mod convergence_checker;
 mod coverage_summary;
 mod duplicate_writes;
-mod failure_minimization;
 mod failure_report;
 mod isolated_runner;
 mod linearizability_checker;

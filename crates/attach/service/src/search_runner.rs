@@ -1,40 +1,44 @@
 //! The interface for a test that generates its own runs, as `schism-openraft` does.
 
-use crate::failure_minimization::shrink_budget_from_env;
-use crate::failure_report::display_path;
-use crate::repro_command::repro_command;
+use crate::failure_report::replay_command;
+use crate::isolated_runner::{Visibility, is_html_requested};
 use crate::test_driver::TestDriver;
-use crate::test_settings::REPLAY_VAR;
 use schism_run::RunError;
 use schism_scenario::RunSpec;
+use schism_search::failure::FailureFiles;
 use schism_search::runner::{Capture, RunSummary, Runner};
-use std::path::Path;
+use schism_search::test_options::TestOptions;
+use std::path::{Path, PathBuf};
 
 /// Executes the runs of a search, each in a process of its own. See [`TestSettings::run_search`](crate::TestSettings::run_search).
 #[derive(Clone, Copy)]
 pub struct SearchRunner<'a>(pub(crate) &'a TestDriver);
 
 impl SearchRunner<'_> {
-    /// Returns the name of the test, as recordings store it.
-    pub fn name(&self) -> String {
-        self.0.settings().qualified_name()
+    /// Returns the choices of the user.
+    pub fn options(&self) -> TestOptions {
+        self.0.options
     }
 
-    /// Returns the directory for output files.
-    pub fn output_dir(&self) -> &Path {
-        &self.0.runner.output_dir
-    }
-
-    /// Returns the simulated time for minimizing a failure, if `SCHISM_SHRINK` sets it.
-    pub fn shrink_budget_ms(&self) -> Option<u64> {
-        // The test has already rejected an invalid value.
-        shrink_budget_from_env().ok()?
+    /// Returns the place of the test's recordings.
+    pub fn failure_files(&self) -> FailureFiles {
+        self.0.failure_files()
     }
 
     /// Returns the shell command with which this test replays `recording`.
     pub fn replay_command(&self, recording: &Path) -> String {
-        let test = self.0.settings();
-        repro_command(test, REPLAY_VAR, &display_path(test, recording))
+        replay_command(self.0.settings(), recording)
+    }
+
+    /// Writes the HTML report of the violation in `recording`, whose run is `spec`, if the user has asked for one.
+    pub fn write_html_report(&self, spec: &RunSpec, recording: &Path) -> Option<PathBuf> {
+        if !is_html_requested() {
+            return None;
+        }
+
+        let runner = &self.0.runner;
+        let run = runner.run_from(Some(recording), spec.into(), Capture::default(), Visibility::Page);
+        run.ok()?.details.html_report
     }
 }
 

@@ -1,43 +1,71 @@
 //! Drives a test: replays regressions, runs the seeds, and minimizes the first failure.
 
 use crate::coverage_summary::CoverageSummary;
-use crate::failure_minimization::{FailureMinimizer, shrink_budget_from_env};
-use crate::isolated_runner::{IsolatedRunner, TestRun, Visibility};
+use crate::isolated_runner::{IsolatedRunner, RunDetails, TestRun, Visibility};
 use crate::progress_line::ProgressLine;
 use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
-use crate::test_settings::{Isolation, JOBS_VAR, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
+use crate::test_settings::{Isolation, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_checks::Verdict;
+use schism_report::recording_file::file_name_with_hash;
 use schism_run::generator::create_generator;
-use schism_run::{ErrorClass, RunError, UnmetRequirement};
+use schism_run::{RunError, UnmetRequirement};
 use schism_scenario::recorded_inputs::hash_executable;
 use schism_scenario::shrink::FailedCheck;
 use schism_scenario::{Generator, KnownFailure, Recording, RunInput, RunSpec, SweepTolerance};
+use schism_search::failure::{FailureFiles, FailureRecorder};
 use schism_search::runner::vanished_failure::investigate;
 use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism};
-use schism_search::shrink::TRIAL_CAPTURE;
-use schism_search::sweep::{
-    REPLACEMENT_OFFSET, SeedClass, SeedReport, SeedTally, SweepControl, TallyRule, describe_uncovered, sweep,
-};
+use schism_search::shrink::{TRIAL_CAPTURE, to_trial};
+use schism_search::tally::{Assessment, SearchKind, SeedClass, SeedReport, SeedTally, TallyRule, describe_uncovered};
+use schism_search::test_options::{TestOptions, is_single_seed};
+use schism_search::{CaseSource, CompletedCase, Search, SearchControl};
 use schism_trace::rng::seed_range::{SEED_ENV_VAR, SeedRange};
-use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The maximum number of changed inputs that the report of an inconclusive replay lists.
 const MAX_LISTED_CHANGES: usize = 3;
 
-/// The place of a run in the order in which a single job would run the seeds.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct RunPosition {
-    /// The distance from the test's first seed to the requested seed.
-    offset: u64,
-    /// Whether the run replaces the requested seed.
-    is_replacement: bool,
+/// The minimum default shrink budget, in simulated milliseconds.
+const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
+/// The minimum default shrink budget, as a multiple of the failing run's duration. The budget scales with the duration
+/// because longer runs cost more to shrink.
+const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
+
+/// The seeds of a test's scenario.
+struct SeedCases<'a> {
+    runner: &'a Arc<IsolatedRunner>,
+    generator: &'a Generator,
+    visibility: Visibility,
+    /// The first seed has already run, in the check of determinism.
+    first_seed: u64,
+    first_result: Result<TestRun, RunError>,
+}
+
+impl CaseSource for SeedCases<'_> {
+    type Run = TestRun;
+
+    fn run(&self, seed: u64, _is_needed: &(dyn Fn() -> bool + Sync)) -> Result<TestRun, RunError> {
+        // The first seed runs again only to print its output.
+        if seed == self.first_seed && self.visibility != Visibility::Output {
+            return self.first_result.clone();
+        }
+
+        let request = RunRequest::Seed(Box::new(self.generator.clone()), seed);
+        self.runner.run(request, TRIAL_CAPTURE, self.visibility)
+    }
+
+    fn assess<'a>(&self, run: &'a TestRun) -> Assessment<'a> {
+        Assessment::Checked(&run.summary.outcome)
+    }
 }
 
 /// A run that did not pass.
 struct Problem {
+    /// The position of its seed among the requested ones, counted from 1. A replacement has that of the replaced seed.
+    position: u64,
     report: SeedReport,
     result: Result<TestRun, RunError>,
 }
@@ -46,57 +74,42 @@ struct Problem {
 struct SeedResults {
     tally: SeedTally,
     coverage: CoverageSummary,
-    problems: BTreeMap<RunPosition, Problem>,
+    /// In the order of the seeds.
+    problems: Vec<Problem>,
 }
 
-impl RunPosition {
-    /// Returns the position of `seed`. A replacement has the offset of the requested seed that it replaces.
-    fn new(seed: u64, first_seed: u64, is_replacement: bool) -> RunPosition {
-        let requested_seed = if is_replacement {
-            seed.wrapping_sub(REPLACEMENT_OFFSET)
-        } else {
-            seed
-        };
-        let offset = requested_seed.wrapping_sub(first_seed);
-        RunPosition { offset, is_replacement }
+impl AsMut<SeedTally> for SeedResults {
+    fn as_mut(&mut self) -> &mut SeedTally {
+        &mut self.tally
     }
 }
 
 impl SeedResults {
-    /// Adds the result of `seed`, and returns how the sweep should continue.
-    fn add(&mut self, seed: u64, position: RunPosition, result: Result<TestRun, RunError>) -> SweepControl {
-        let tally = &mut self.tally;
-        let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
-        let report = match &result {
-            Ok(run) => tally.add_outcome(&run.summary.outcome),
-            // Some errors, such as a panic, are failures of the system. The others leave the seed without a verdict.
-            Err(error) => match error.clone().into_failure() {
-                Ok(failure) => tally.add_failure(seed, failure),
-                Err(error) => tally.add_error(seed, &error),
-            },
-        };
-
-        let control = match report.class {
-            SeedClass::Unexpected | SeedClass::HarnessError => SweepControl::Finish,
-            SeedClass::NoVerdict if gives_up => SweepControl::Finish,
-            _ => report.replaced_by.map_or(SweepControl::Continue, SweepControl::Replace),
-        };
-
+    /// Adds a seed, and returns how the search should continue.
+    fn add(&mut self, case: CompletedCase<TestRun>) -> SearchControl {
+        let CompletedCase { report, result, .. } = case;
+        let class = report.class;
         match result {
-            Ok(run) if report.class == SeedClass::Expected => self.coverage.add_run(run),
-            _ => {
-                self.problems.insert(position, Problem { report, result });
-            }
+            Ok(run) if class == SeedClass::Expected => self.coverage.add_run(run),
+            _ => self.problems.push(Problem {
+                position: self.tally.requested_seeds(),
+                report,
+                result,
+            }),
         }
-        control
+
+        match class {
+            SeedClass::Unexpected | SeedClass::HarnessError => SearchControl::Stop,
+            _ => SearchControl::Continue,
+        }
     }
 
     /// Returns the problem that fails the test, if any: the first failure, or else the first seed without a verdict.
-    fn decisive_problem(&self) -> Option<(&RunPosition, &Problem)> {
+    fn decisive_problem(&self) -> Option<&Problem> {
         let first = |classes: &[SeedClass]| {
             self.problems
                 .iter()
-                .find(|(_, problem)| classes.contains(&problem.report.class))
+                .find(|problem| classes.contains(&problem.report.class))
         };
 
         let mut failure = first(&[SeedClass::Unexpected, SeedClass::HarnessError]);
@@ -107,7 +120,7 @@ impl SeedResults {
     }
 
     fn reports(&self) -> impl Iterator<Item = &SeedReport> {
-        self.problems.values().map(|problem| &problem.report)
+        self.problems.iter().map(|problem| &problem.report)
     }
 
     fn first_report(&self, class: SeedClass) -> Option<&SeedReport> {
@@ -147,7 +160,19 @@ pub(crate) struct TestDriver {
     pub runner: Arc<IsolatedRunner>,
     pub input: RunInput,
     pub replay_report: ReplayReport,
+    pub options: TestOptions,
     pub progress: ProgressLine,
+}
+
+/// A runner that counts the shrinker's candidates in the progress line.
+struct ShrinkRunner<'a>(&'a TestDriver);
+
+impl Runner for ShrinkRunner<'_> {
+    fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
+        let name = self.0.settings().libtest_name();
+        self.0.progress.record_run(&format!("{name} failed; minimizing"));
+        self.0.run(spec, capture)
+    }
 }
 
 impl Runner for TestDriver {
@@ -159,6 +184,24 @@ impl Runner for TestDriver {
 impl TestDriver {
     pub(crate) fn settings(&self) -> &TestSettings {
         &self.runner.settings
+    }
+
+    /// Returns the number of concurrent runs. Defaults to 1, because `cargo test` already runs tests in parallel.
+    fn jobs(&self) -> usize {
+        self.options.jobs.map_or(1, NonZeroUsize::get)
+    }
+
+    pub(crate) fn failure_files(&self) -> FailureFiles {
+        FailureFiles {
+            system: self.settings().qualified_name(),
+            output_dir: self.runner.output_dir.clone(),
+            regressions_dir: self.regressions_dir(),
+            executable: hash_executable(),
+        }
+    }
+
+    fn regressions_dir(&self) -> PathBuf {
+        Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR)
     }
 
     /// Runs the saved regressions and then `search`, stopping at the first failure.
@@ -177,56 +220,37 @@ impl TestDriver {
             }
         }
 
-        // An invalid value must not go unnoticed until a seed fails.
-        shrink_budget_from_env()?;
         search(self)
     }
 
     /// Runs the seeds of the test's scenario.
     pub(crate) fn search_seeds(&self) -> Result<(), TestFailure> {
         let is_single_seed = is_single_seed();
-        let seeds =
-            SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
-        let jobs = jobs_from_env()?;
+        let default_seeds = SeedRange::with_count(self.settings().seeds);
+        let seeds = self.options.seeds.unwrap_or(default_seeds);
 
         let instance = (self.runner.factory)(self.input.settings())?;
         let generator = create_generator(self.input.clone(), &*instance.target.cluster, &|spec| {
             self.measure(spec)
         })?;
         let rule = self.tally_rule(&generator, instance, is_single_seed);
-        let run_seed = self.prepare_seed_runner(&generator, seeds.iter().start, is_single_seed)?;
 
-        let results = self.run_seeds(seeds, jobs, rule, run_seed);
-        self.check_failures(&results, &generator, seeds, jobs)?;
-        self.check_evidence(&results)
-    }
-
-    /// Checks that `first_seed` is deterministic, and returns a function that gives the result of any seed.
-    fn prepare_seed_runner(
-        &self,
-        generator: &Generator,
-        first_seed: u64,
-        is_single_seed: bool,
-    ) -> Result<impl Fn(u64) -> Result<TestRun, RunError> + Send + Sync + use<>, TestFailure> {
-        let first_spec = generator.generate(first_seed)?;
-        let first_result = self.check_determinism(&first_spec)?;
-
-        let runner = self.runner.clone();
-        let seed_generator = Box::new(generator.clone());
-        let visibility = if is_single_seed {
-            Visibility::Output
-        } else {
-            Visibility::Page
+        let first_seed = seeds.iter().start;
+        let cases = SeedCases {
+            runner: &self.runner,
+            generator: &generator,
+            visibility: if is_single_seed {
+                Visibility::Output
+            } else {
+                Visibility::Page
+            },
+            first_seed,
+            first_result: self.check_determinism(&generator.generate(first_seed)?)?,
         };
 
-        Ok(move |seed: u64| {
-            // The first seed has already run. It runs again only to print its output.
-            if seed == first_seed && visibility != Visibility::Output {
-                return first_result.clone();
-            }
-            let request = RunRequest::Seed(seed_generator.clone(), seed);
-            runner.run(request, TRIAL_CAPTURE, visibility)
-        })
+        let results = self.run_seeds(&cases, seeds, rule);
+        self.check_failures(&results, &generator, seeds)?;
+        self.check_evidence(&results)
     }
 
     /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the
@@ -244,13 +268,15 @@ impl TestDriver {
 
         if is_single_seed {
             return TallyRule {
+                aborts_are_violations: true,
                 tolerate,
                 ..TallyRule::default()
             };
         }
 
         TallyRule {
-            is_generated: generator.is_random(),
+            kind: SearchKind::of_scenario(generator.is_random()),
+            aborts_are_violations: true,
             expects_violation: false,
             tolerate,
             known_failures: instance.target.cluster.known_failures(),
@@ -259,37 +285,20 @@ impl TestDriver {
     }
 
     /// Runs the seeds until one fails.
-    fn run_seeds(
-        &self,
-        seeds: SeedRange,
-        jobs: usize,
-        rule: TallyRule,
-        run_seed: impl Fn(u64) -> Result<TestRun, RunError> + Send + Sync + 'static,
-    ) -> SeedResults {
+    fn run_seeds(&self, cases: &SeedCases<'_>, seeds: SeedRange, rule: TallyRule) -> SeedResults {
         let name = self.settings().libtest_name();
         let mut results = SeedResults {
             tally: SeedTally::new(rule),
             coverage: CoverageSummary::default(),
-            problems: BTreeMap::new(),
+            problems: Vec::new(),
         };
 
-        // Besides the requested seeds, the tally waits for its `pending` ones. At first, those are the seeds of
-        // measurements. Any that it adds later replace a requested seed.
-        let measurements = results.tally.pending.clone();
-        let all_seeds = seeds.iter().chain(measurements.clone());
-
-        let never_interrupt = || SweepControl::Continue;
-        sweep(all_seeds, jobs, run_seed, &never_interrupt, |seed, result| {
-            let is_replacement = results.tally.pending.contains(&seed) && !measurements.contains(&seed);
-            let position = RunPosition::new(seed, seeds.iter().start, is_replacement);
-
-            let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-            let control = results.add(seed, position, result);
-
+        let all_seeds = seeds.iter().chain(results.tally.pending_seeds());
+        Search::new(cases, self.jobs()).run(all_seeds, &mut results, |results, case| {
             let completed = results.tally.requested_seeds();
             self.progress
                 .show(&format!("{name}: {completed} of {} seeds", seeds.count()));
-            control
+            results.add(case)
         });
         results
     }
@@ -300,37 +309,85 @@ impl TestDriver {
         results: &SeedResults,
         generator: &Generator,
         seeds: SeedRange,
-        jobs: usize,
     ) -> Result<(), TestFailure> {
-        let Some((position, Problem { report, result })) = results.decisive_problem() else {
+        let Some(Problem {
+            position,
+            report,
+            result,
+        }) = results.decisive_problem()
+        else {
             return Ok(());
         };
         if matches!(report.class, SeedClass::HarnessError | SeedClass::NoVerdict) {
             return Err(TestFailure::Harness(report.to_string()));
         }
 
-        // A program may meet a source of nondeterminism only under some seeds.
-        let spec = generator.generate(report.seed)?;
-        let has_processes = result.as_ref().is_ok_and(|run| run.summary.inputs.has_processes());
-        let is_already_checked = report.seed == seeds.iter().start;
-        if has_processes && !is_already_checked {
-            self.check_determinism(&spec)??;
-        }
-
-        // This is the `n` of "n of m seeds" in the report.
-        let ordinal = position.offset.saturating_add(1).min(seeds.count());
         let origin = RunOrigin::Seed {
             seed: report.seed,
-            count: ordinal,
+            count: *position,
             seeds: seeds.count(),
         };
-        let minimizer = FailureMinimizer {
-            runner: &self.runner,
-            input: &self.input,
-            progress: &self.progress,
-        };
-        let failing = minimizer.process_failure(origin, &spec, result.clone(), jobs)?;
+        let failing = self.record_failure(origin, &generator.generate(report.seed)?, result.clone())?;
         Err(TestFailure::Violation(Box::new(failing)))
+    }
+
+    /// Minimizes and saves the failing run of `spec`, and returns the details for the report.
+    fn record_failure(
+        &self,
+        origin: RunOrigin,
+        spec: &RunSpec,
+        result: Result<TestRun, RunError>,
+    ) -> Result<FailingRun, TestFailure> {
+        let details = result.as_ref().map(|run| run.details.clone()).unwrap_or_default();
+        let threads = result.as_ref().map_or(0, |run| run.threads);
+        let result = result.map(|run| run.summary);
+
+        // Only its seed repeats the run of a scripted test.
+        if self.settings().is_scripted {
+            if result.is_ok() {
+                self.check_determinism(spec)??;
+            }
+            return Ok(FailingRun::new(origin, to_trial(spec, result)?.failed, details));
+        }
+
+        // Derive the name from the scenario so that the next invocation finds the file.
+        let stem = format!("{}-{}-shrunk", self.settings().location.function, spec.seed);
+        let cache_name = file_name_with_hash(&stem, &self.input.to_toml());
+        let recorder = FailureRecorder {
+            runner: &ShrinkRunner(self),
+            files: self.failure_files(),
+            options: self.options,
+            jobs: self.jobs(),
+            default_budget_ms: |run_ms| run_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS).max(MIN_SHRINK_BUDGET_MS),
+            determinism_remedy: self.determinism_remedy(threads),
+            cache_file: Some(self.runner.output_dir.join(cache_name)),
+            simplify: &|spec, _| spec,
+        };
+        let recorded = recorder.record(spec, result)?;
+
+        let mut failing = FailingRun::new(origin, recorded.failed, details);
+        failing.saved = recorded.saved;
+        match recorded.file {
+            Ok(file) if recorded.minimized.is_some() => failing.minimized_file = Some(file),
+            Ok(_) => {}
+            Err(error) => _ = failing.saved.get_or_insert(Err(error)),
+        }
+
+        // Rerun the minimized run to obtain its operations, which the shrinker does not keep.
+        let rerun = || {
+            self.runner
+                .run((&recorded.spec).into(), Capture::default(), Visibility::Operations)
+        };
+        if recorded.minimized.is_some()
+            && let Ok(run) = rerun()
+        {
+            failing.details = RunDetails {
+                html_report: failing.details.html_report,
+                ..run.details
+            };
+        }
+        failing.minimized = recorded.minimized;
+        Ok(failing)
     }
 
     /// Checks that seeds without a failure amount to a pass, and prints their summary if they do.
@@ -416,15 +473,16 @@ impl TestDriver {
             drop(tokio::task::LocalSet::new().spawn_local(async {}));
         }
 
-        determinism::check(self, spec, &first.summary, self.determinism_remedy(first))
+        determinism::check(self, spec, &first.summary, self.determinism_remedy(first.threads))
             .map_err(|difference| TestFailure::Harness(format!("seed {} is {difference}", spec.seed)))?;
         Ok(result)
     }
 
-    fn determinism_remedy(&self, run: &TestRun) -> &'static str {
+    /// Returns the advice for a run whose nodes have started so many `threads`.
+    fn determinism_remedy(&self, threads: u32) -> &'static str {
         match self.settings().isolation {
             Isolation::Thread => "start every task with Host::spawn, or use isolation = \"process\"",
-            Isolation::Process if run.threads > 0 => {
+            Isolation::Process if threads > 0 => {
                 "the nodes start threads, which the seed does not control; do that work on the node's own thread, or \
                  run the service's binary with `Program`"
             }
@@ -521,18 +579,20 @@ impl TestDriver {
             ..Capture::default()
         };
 
+        let recording_file = match &origin {
+            RunOrigin::Replay(file) | RunOrigin::Regression(file) => Some(file.as_path()),
+            RunOrigin::Seed { .. } => None,
+        };
+        let result = self.runner.run_from(recording_file, spec.into(), capture, visibility);
+
         let failure = |failed, details, steps| {
             TestFailure::Violation(Box::new(FailingRun {
-                origin,
-                failed,
-                details,
                 steps,
-                minimized: None,
-                saved: None,
+                ..FailingRun::new(origin, failed, details)
             }))
         };
 
-        match self.runner.run(spec.into(), capture, visibility) {
+        match result {
             Ok(run) if run.summary.outcome.verdict == Verdict::Violation => {
                 let failed = FailedCheck::from_violations(&run.summary.outcome.violations);
                 Err(failure(failed, run.details, run.summary.report))
@@ -553,8 +613,7 @@ impl TestDriver {
 
     /// Returns the regression files for this test, sorted by name.
     fn regression_files(&self) -> Result<Vec<PathBuf>, TestFailure> {
-        let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
-        let Ok(entries) = std::fs::read_dir(&dir) else {
+        let Ok(entries) = std::fs::read_dir(self.regressions_dir()) else {
             return Ok(Vec::new());
         };
 
@@ -571,23 +630,6 @@ impl TestDriver {
             }
         }
         Ok(own_files)
-    }
-}
-
-fn is_single_seed() -> bool {
-    std::env::var_os(SEED_ENV_VAR).is_some()
-}
-
-/// Returns the number of concurrent runs. Defaults to 1, because `cargo test` already runs tests in parallel.
-fn jobs_from_env() -> Result<usize, TestFailure> {
-    let Ok(text) = std::env::var(JOBS_VAR) else {
-        return Ok(1);
-    };
-    match text.parse() {
-        Ok(jobs) if jobs > 0 => Ok(jobs),
-        _ => Err(TestFailure::Harness(format!(
-            "invalid {JOBS_VAR} value `{text}`: expected a positive integer"
-        ))),
     }
 }
 

@@ -13,7 +13,8 @@ use crate::{failure_report, scripted_run};
 use schism_run::systems::registry::SystemInstance;
 use schism_run::{RunError, RunTarget};
 use schism_scenario::{RunInput, RunSettings, override_nemesis};
-use schism_trace::rng::seed_range::SEED_ENV_VAR;
+use schism_search::test_options::{TestOptions, is_single_seed};
+use schism_trace::rng::seed_range::{SEED_ENV_VAR, SEEDS_ENV_VAR};
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -75,6 +76,12 @@ impl TestSettings {
         };
 
         self.run_with_factory(instantiate, ReplayReport::Steps, |driver| {
+            if is_single_seed() {
+                return Err(TestFailure::Harness(format!(
+                    "{SEED_ENV_VAR} does not apply, because a seed does not identify a case of this test; repeat a run \
+                     with {REPLAY_VAR}, or generate other cases with {SEEDS_ENV_VAR}"
+                )));
+            }
             search(SearchRunner(driver)).map_err(TestFailure::Search)
         });
     }
@@ -85,9 +92,7 @@ impl TestSettings {
         replay_report: ReplayReport,
         search: impl FnOnce(&TestDriver) -> Result<(), TestFailure>,
     ) {
-        let shows_output = [SEED_ENV_VAR, REPLAY_VAR]
-            .iter()
-            .any(|variable| std::env::var_os(variable).is_some());
+        let shows_output = is_single_seed() || std::env::var_os(REPLAY_VAR).is_some();
         // Capturing the output of a single run requires a separate process.
         let isolation = if shows_output {
             Isolation::Process
@@ -113,6 +118,7 @@ impl TestSettings {
                 runner,
                 input,
                 replay_report,
+                options: TestOptions::from_env()?,
                 progress: ProgressLine::start(),
             };
             driver.run_test(search)

@@ -1,11 +1,11 @@
 //! The reasons for which a test can fail. The `failure_report` module formats them.
 
 use crate::isolated_runner::RunDetails;
-use crate::test_settings::SAVE_VAR;
 use schism_run::RunError;
 use schism_scenario::ScenarioError;
-use schism_scenario::shrink::{FailedCheck, ShrinkResult};
-use schism_search::sweep::SeedReport;
+use schism_scenario::shrink::FailedCheck;
+use schism_search::failure::{MinimizedRun, SaveError};
+use schism_search::tally::SeedReport;
 use std::path::PathBuf;
 
 /// The reason why a test failed.
@@ -46,19 +46,25 @@ pub(crate) struct FailingRun {
     pub steps: Option<String>,
     /// The minimized run, if shrinking succeeded.
     pub minimized: Option<MinimizedRun>,
+    /// The recording of that run, if it could be written.
+    pub minimized_file: Option<PathBuf>,
     /// The path of the saved regression file, if saving was requested.
     pub saved: Option<Result<PathBuf, SaveError>>,
 }
 
-/// The reason why a failing run was not saved as a regression test.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum SaveError {
-    #[error("the run ended before the faults of its patterns were recorded")]
-    IncompleteRecording,
-    #[error("{SAVE_VAR} writes to the source tree, which is disabled when CI is set")]
-    DisabledInCi,
-    #[error(transparent)]
-    Io(#[from] std::io::Error),
+impl FailingRun {
+    /// Describes a run that has been neither minimized nor saved.
+    pub(crate) fn new(origin: RunOrigin, failed: Vec<FailedCheck>, details: RunDetails) -> FailingRun {
+        FailingRun {
+            origin,
+            failed,
+            details,
+            steps: None,
+            minimized: None,
+            minimized_file: None,
+            saved: None,
+        }
+    }
 }
 
 /// The input that produced a run.
@@ -70,14 +76,4 @@ pub(crate) enum RunOrigin {
     Regression(PathBuf),
     /// A file named by `SCHISM_REPLAY`.
     Replay(PathBuf),
-}
-
-/// A minimized run and the file that stores it.
-pub(crate) struct MinimizedRun {
-    pub file: PathBuf,
-    pub shrunk: ShrinkResult,
-    /// Whether the run was minimized by an earlier invocation of the test.
-    pub is_cached: bool,
-    /// The shrink budget, in simulated seconds.
-    pub budget_s: u64,
 }

@@ -6,12 +6,6 @@ use schism_checks::linearizability::SearchBudget;
 pub(crate) const REPLAY_VAR: &str = "SCHISM_REPLAY";
 /// The environment variable that enables the HTML report for a failing run.
 pub(crate) const HTML_VAR: &str = "SCHISM_HTML";
-/// The environment variable that saves a failing run as a regression test.
-pub(crate) const SAVE_VAR: &str = "SCHISM_SAVE";
-/// The environment variable that sets the number of concurrent runs.
-pub(crate) const JOBS_VAR: &str = "SCHISM_JOBS";
-/// The environment variable that sets the shrink budget, in simulated seconds. A value of 0 disables shrinking.
-pub(crate) const SHRINK_VAR: &str = "SCHISM_SHRINK";
 
 /// The directory of regression files, relative to the package root.
 pub(crate) const REGRESSIONS_DIR: &str = "sims/regressions";

@@ -85,6 +85,19 @@ fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
 }
 
 #[test]
+fn partitions_do_not_depend_on_the_number_of_jobs() {
+    let dir = TestDir::new();
+    let grid = |jobs| {
+        dir.run(&format!("partitions --nodes 3 --format json --jobs {jobs}"))
+            .last()
+    };
+
+    let sequential = grid(1);
+    assert_eq!(sequential["rows"].as_array().unwrap().len(), 5);
+    assert_eq!(sequential, grid(3));
+}
+
+#[test]
 fn each_cell_of_the_partitions_names_its_groups_and_leaders() {
     let dir = TestDir::new();
     dir.run("partitions --nodes 2 --html page.html");

@@ -161,10 +161,57 @@ fn failure_shrinks_to_the_simplest_command_and_replays_until_it_is_fixed() {
     let (_, minimized) = report.split_once("minimized to this run:").unwrap();
     let (steps, replay) = minimized.split_once("replay: SCHISM_REPLAY=").unwrap();
     let (recording, _) = replay.split_once(" cargo ").unwrap();
-    command.env("SCHISM_REPLAY", recording.trim_matches('\''));
+    let recording = recording.trim_matches('\'');
+    command.env("SCHISM_REPLAY", recording);
     let replayed = assert_reports(&mut command, &phrases);
     assert!(replayed.contains(&format!("{steps}replay: ")), "{replayed}");
 
-    let output = command.env_remove(BUG_VAR).output().unwrap();
+    // A replay without the violation shows a fix only if the test has been built again.
+    assert_reports(command.env_remove(BUG_VAR), &["is inconclusive"]);
+
+    let text = std::fs::read_to_string(recording).unwrap();
+    let hash = between(&text, "test_executable = \"", "\"");
+    std::fs::write(recording, text.replace(hash, &"0".repeat(hash.len()))).unwrap();
+    let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+}
+
+#[test]
+fn range_of_seeds_selects_the_cases() {
+    let report_with = |variables: &[(&str, &str)]| {
+        let mut command = test_command(TEST_WITH_BUG, Bug::IgnoresMembership);
+        let report = assert_reports(command.envs(variables.iter().copied()), &[" in this run: "]);
+        between(&report, "with_injected_bug: case", "replay: ").to_owned()
+    };
+
+    let selected = report_with(&[("SCHISM_SEEDS", "7+50"), ("SCHISM_JOBS", "2")]);
+    assert_eq!(selected, report_with(&[("PROPTEST_RNG_SEED", "7")]));
+    assert_ne!(selected, report_with(&[]));
+}
+
+#[test]
+fn html_report_of_a_failure_has_its_replay_command() {
+    let mut command = test_command(TEST_WITH_BUG, Bug::IgnoresMembership);
+    let report = assert_reports(command.env("SCHISM_HTML", "1"), &[]);
+
+    let html = std::fs::read_to_string(between(&report, " report: ", " ")).unwrap();
+    assert!(html.contains("SCHISM_REPLAY="));
+}
+
+#[test]
+fn variables_that_test_nothing_are_rejected() {
+    for (name, value, message) in [
+        ("SCHISM_SEED", "1", "SCHISM_SEED does not apply"),
+        ("SCHISM_JOBS", "0", "invalid SCHISM_JOBS value `0`"),
+        ("PROPTEST_CASES", "0", "nothing was tested, because PROPTEST_CASES is 0"),
+    ] {
+        let mut command = test_command(TEST_WITH_BUG, Bug::IgnoresMembership);
+        assert_reports(command.env_remove(BUG_VAR).env(name, value), &[message]);
+    }
+}
+
+/// Returns the part of `text` between `start` and the next `end`.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
+    let (_, rest) = text.split_once(start).expect(text);
+    rest.split_once(end).expect(text).0
 }

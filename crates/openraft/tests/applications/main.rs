@@ -25,7 +25,7 @@ fn test_command(test: &str, bug: Bug) -> Command {
     command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1");
     command.env("PROPTEST_MAX_SHRINK_ITERS", "0").env("SCHISM_SHRINK", "0");
     // The tests themselves run in parallel.
-    command.env("RAYON_NUM_THREADS", "1");
+    command.env("SCHISM_JOBS", "1");
     command
 }
 

@@ -2,11 +2,12 @@
 
 use crate::fixtures::passing_run;
 use schism_checks::{CheckName, Verdict};
-use schism_faults::kinds::FaultKindId;
+use schism_faults::kinds::{FaultKindId, PowerLoss};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use schism_property_tests::{FIRST_LEADER, ScenarioBuilder, check_schedules, is_safe_and_recovers};
 use schism_run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
 use schism_scenario::Scenario;
-use schism_search::sweep::Untested;
+use schism_search::tally::Untested;
 
 const CLUSTER: &str = r#"
 version = 1
@@ -127,5 +128,27 @@ fn kinds_with_one_reason_share_a_line_that_names_each_once() {
     assert!(
         lines[0].starts_with("full_disk, slow_disk: no node synced"),
         "{lines:?}"
+    );
+}
+
+#[test]
+fn fixed_schedules_do_not_pass_if_most_are_inconclusive() {
+    let power_loss_at = |operation| {
+        let mut scenario = ScenarioBuilder::new(3);
+        scenario.inject(200..450, PowerLoss::new(FIRST_LEADER).at_operation(operation));
+        scenario.to_schedule(0)
+    };
+    let reached = power_loss_at(1);
+    let missed = power_loss_at(100_000);
+
+    let mut schedules = vec![reached, missed.clone()];
+    check_schedules(&schedules, &RAFT, is_safe_and_recovers).unwrap();
+
+    schedules.extend([missed.clone(), missed]);
+    let failure = check_schedules(&schedules, &RAFT, is_safe_and_recovers).unwrap_err();
+    let message = format!("{failure:?}");
+    assert!(
+        message.starts_with("no case fails, but only 1 of 4 are conclusive; case 4 is inconclusive: "),
+        "{message}"
     );
 }

@@ -12,7 +12,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism_checks::history::text_escaping::escape_control_chars;
 use schism_report::atomic_file::write_atomic;
 use schism_report::terminal_style::pluralize;
-use schism_search::sweep::SeedClass;
+use schism_search::tally::SeedClass;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -230,14 +230,14 @@ mod tests {
             certificate: Default::default(),
         }];
         for seed in [1, 2] {
-            results.add(&SeedEntry::Outcome(Box::new(passing_outcome(seed))), || None);
+            results.add_logged(&SeedEntry::Outcome(Box::new(passing_outcome(seed))));
         }
         for seed in [7, 3] {
             let outcome = RunOutcome {
                 violations: violations.clone(),
                 ..passing_outcome(seed)
             };
-            results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
+            results.add_logged(&SeedEntry::Outcome(Box::new(outcome)));
         }
 
         let aborted = AbortedSeed {
@@ -246,7 +246,7 @@ mod tests {
             // These characters need escaping in the reports.
             reason: "<a|b> 100 %\nat \u{1b}[1m".into(),
         };
-        results.add(&SeedEntry::NoOutcome(aborted), || None);
+        results.add_logged(&SeedEntry::NoOutcome(aborted));
         results
     }
 
@@ -295,7 +295,7 @@ mod tests {
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
 
         let mut clean = empty_results();
-        clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))), || None);
+        clean.add_logged(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
         assert_eq!(
             render_markdown(&clean),
             "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n\n"

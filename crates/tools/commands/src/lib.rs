@@ -49,6 +49,7 @@ mod terminal;
 mod test_fixtures;
 pub mod warn;
 mod worker_process;
+mod workers;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;

@@ -8,8 +8,8 @@ use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
 use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
 use schism_report::shell_quote;
 use schism_report::text::TextBuilder;
-use schism_run::RunOutcome;
-use schism_search::sweep::{SeedClass, SeedReport};
+use schism_run::{RunError, RunOutcome};
+use schism_search::tally::{Assessment, SeedClass, SeedReport};
 use schism_sim::host::program_output::wording;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -84,9 +84,7 @@ impl SeedResults {
         let (requested, replacements): (Vec<_>, Vec<_>) =
             log.entries.iter().partition(|(seed, _)| is_requested(**seed));
         for (_, entry) in requested.into_iter().chain(replacements) {
-            // A log holds no recording that could be saved.
-            let no_recording = || None;
-            results.add(entry, no_recording);
+            results.add_logged(entry);
         }
 
         for seed in &log.nondeterministic_seeds {
@@ -96,18 +94,40 @@ impl SeedResults {
         results
     }
 
-    /// Adds a seed, and returns its failure unless it has the expected result.
+    /// Adds a seed of a log, which no search has counted.
+    pub(crate) fn add_logged(&mut self, entry: &SeedEntry) {
+        let tally = &mut self.summary.tally;
+        let report = match entry {
+            SeedEntry::Outcome(outcome) => tally.add_run(outcome.seed, Assessment::Checked(outcome)),
+            SeedEntry::NoOutcome(aborted) => {
+                tally.add_error(aborted.seed, &RunError::new(aborted.cause, &aborted.reason))
+            }
+        };
+
+        // A log holds no recording that could be saved.
+        let no_recording = || None;
+        self.add(report, entry, no_recording);
+    }
+
+    /// Adds a seed for which the tally has returned `report`, and returns its failure unless it has the expected result.
     ///
     /// If the run is the smallest so far with one of its symptoms, calls `record`, which may save its recording and
     /// return the command that replays it.
-    pub(crate) fn add(&mut self, entry: &SeedEntry, record: impl FnOnce() -> Option<String>) -> Option<&SeedFailure> {
-        let (report, replay) = match entry {
+    pub(crate) fn add(
+        &mut self,
+        report: SeedReport,
+        entry: &SeedEntry,
+        record: impl FnOnce() -> Option<String>,
+    ) -> Option<&SeedFailure> {
+        let replay = match entry {
             SeedEntry::Outcome(outcome) => {
-                let report = self.summary.add(outcome);
-                let replay = self.add_symptoms(&report, outcome, record);
-                (report, replay)
+                self.summary.add(outcome);
+                self.add_symptoms(&report, outcome, record)
             }
-            SeedEntry::NoOutcome(aborted) => (self.summary.add_aborted(aborted), None),
+            SeedEntry::NoOutcome(aborted) => {
+                self.summary.add_aborted(aborted);
+                None
+            }
         };
         if report.class == SeedClass::Expected {
             self.expected.push(report.seed);

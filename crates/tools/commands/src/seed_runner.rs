@@ -1,20 +1,16 @@
 //! Runs the seeds of a sweep in worker processes and checks that sharing a process does not affect their results.
 //!
-//! Several seeds share a worker. If a worker crashes, the crash is reported and only the current seed is lost. Leaked
-//! memory is freed when a worker exits. A sample of the seeds is also replayed from its recording in a fresh process.
-//! If any state persists between runs, the two runs of a sampled seed produce different digests.
+//! A sample of the seeds is also replayed from its recording in a fresh process. If any state persists between runs, the
+//! two runs of a sampled seed produce different digests.
 
-use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
-use schism_run::{ErrorClass, RunError, RunOptions, System, progress};
-use schism_scenario::{Generator, RunSpec, is_system_file};
-use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, Runner, determinism, watchdog};
-use schism_search::sweep::worker_pool::WorkerPool;
-use schism_search::sweep::worker_process::WorkerError;
+use super::worker_process::{WorkerRequest, WorkerResponse};
+use super::workers::{FreshWorkers, Workers};
+use schism_run::RunError;
+use schism_scenario::Generator;
+use schism_search::CaseSource;
+use schism_search::runner::{Capture, RecordingPolicy, RunRequest, RunSummary, determinism};
+use schism_search::tally::Assessment;
 use schism_trace::rng::seed_range::SeedRange;
-use std::time::Duration;
-
-/// The number of seeds that a worker runs before it is replaced.
-const SEEDS_PER_WORKER: u64 = 50;
 
 /// The advice if a seed gives another run in a fresh process.
 const SHARED_STATE_REMEDY: &str =
@@ -37,22 +33,6 @@ pub(crate) enum RunComparison {
         /// The reason with which the seed is reported.
         reason: String,
     },
-}
-
-/// The limits of a worker process.
-#[derive(Clone, Copy)]
-pub(crate) struct WorkerLimits {
-    /// The time for which a run may make no progress.
-    pub timeout: Duration,
-    /// The address space, in MiB.
-    pub memory_mb: u64,
-}
-
-/// The worker processes for one system. As a [`Runner`], it starts a fresh one for each run.
-pub(crate) struct Workers {
-    pool: WorkerPool,
-    system: System,
-    limits: WorkerLimits,
 }
 
 /// A runner for the seeds of one sweep.
@@ -99,69 +79,41 @@ impl DeterminismSample {
     }
 }
 
-impl Workers {
-    pub(crate) fn new(system: System, options: &RunOptions, limits: WorkerLimits) -> Workers {
-        let setup = WorkerSetup::new(system, options, Some(limits.memory_mb));
-        let spawn = move || setup.spawn(worker_process::command(), |line| progress::print_line(line.trim_end()));
-        Workers {
-            pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
-            system,
-            limits,
-        }
-    }
+impl CaseSource for SeedRunner {
+    type Run = CompletedSeed;
 
-    /// Converts the failure of a worker into the error of its run.
-    fn to_response(
-        &self,
-        reply: Result<Result<WorkerResponse, RunError>, WorkerError>,
-    ) -> Result<WorkerResponse, RunError> {
-        reply.map_err(|error| match error {
-            WorkerError::TimedOut => watchdog::hang_error(self.limits.timeout, is_system_file(self.system.name())),
-            // The memory of external programs is not limited.
-            WorkerError::Exited { .. } if self.system.program().is_some() => RunError::new(ErrorClass::Crashed, error),
-            WorkerError::Exited { .. } => RunError::new(
-                ErrorClass::Crashed,
-                format!("{error} (--memory allows {} MiB)", self.limits.memory_mb),
-            ),
-            _ => RunError::new(ErrorClass::Internal, error),
-        })?
-    }
-}
-
-impl Runner for Workers {
-    fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
-        let reply = self.pool.call_in_new_worker(&WorkerRequest::new(spec.into(), capture));
-        Ok(self.to_response(reply)?.summary)
-    }
-}
-
-impl SeedRunner {
     /// Runs a seed, and replays its recording if it is in the determinism sample.
-    pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, RunError> {
+    fn run(&self, seed: u64, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<CompletedSeed, RunError> {
         let is_sampled = self.sample.contains(seed);
         let recording = if is_sampled {
             RecordingPolicy::Always
         } else {
             RecordingPolicy::Never
         };
-        let request = WorkerRequest {
-            run: RunRequest::Seed(Box::new(self.generator.clone()), seed),
-            capture: Capture {
-                recording,
-                ..Capture::default()
-            },
-            formats_violation: self.records_violations,
+        let capture = Capture {
+            recording,
+            ..Capture::default()
         };
-        let reply = self.workers.pool.call(&request);
+        let request = WorkerRequest {
+            formats_violation: self.records_violations,
+            ..WorkerRequest::new(RunRequest::Seed(Box::new(self.generator.clone()), seed), capture)
+        };
         let WorkerResponse {
             summary,
             violation_file,
-        } = self.workers.to_response(reply)?;
+            ..
+        } = self.workers.call(&request, is_needed)?;
 
         let mut determinism = None;
         if is_sampled {
             let spec = self.generator.generate(seed)?;
-            let result = determinism::check(&self.workers, &spec, &summary, SHARED_STATE_REMEDY);
+            let workers = &self.workers;
+            let result = determinism::check(
+                &FreshWorkers { workers, is_needed },
+                &spec,
+                &summary,
+                SHARED_STATE_REMEDY,
+            );
             determinism = Some(match result {
                 Ok(()) => RunComparison::Identical,
                 Err(difference) => RunComparison::Different {
@@ -176,14 +128,20 @@ impl SeedRunner {
             determinism,
         })
     }
+
+    fn assess<'a>(&self, run: &'a CompletedSeed) -> Assessment<'a> {
+        Assessment::Checked(&run.summary.outcome)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
-    use schism_run::{SystemDescriptor, SystemKind};
+    use crate::workers::{SEEDS_PER_WORKER, WorkerLimits};
+    use schism_run::{System, SystemDescriptor, SystemKind};
     use schism_scenario::DeclaredSystem;
+    use schism_search::worker::worker_pool::WorkerPool;
     use schism_trace::digest::Digest;
 
     #[test]
@@ -230,6 +188,7 @@ mod tests {
         let reply = WorkerResponse {
             summary,
             violation_file: None,
+            partition: None,
         };
         let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
         let (before, after) = reply.split_once(&placeholder.to_string()).unwrap();
@@ -253,16 +212,16 @@ mod tests {
                 .args(["-c", &script])
                 .env("BEFORE", &before)
                 .env("AFTER", &after);
-            schism_search::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
+            schism_search::worker::worker_process::WorkerProcess::spawn(command, |_| ())
         };
 
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = WorkerLimits {
-            timeout: Duration::from_secs(60),
-            memory_mb: 0,
+            seed_timeout: 60,
+            memory: 0,
         };
         let workers = Workers {
-            pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout),
+            pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout()),
             system: FAKE_SYSTEM,
             limits,
         };
@@ -279,7 +238,7 @@ mod tests {
     fn compare_sampled_seeds(runner: &SeedRunner) -> Vec<RunComparison> {
         let mut comparisons = Vec::new();
         for seed in 0..6 {
-            let completed = runner.run(seed).expect("the seed should run");
+            let completed = runner.run(seed, &|| true).expect("the seed should run");
             if let Some(comparison) = completed.determinism {
                 comparisons.push(comparison);
             }

@@ -9,12 +9,13 @@ use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{self, build_id};
 use super::seed_results::SeedResults;
-use super::seed_runner::{CompletedSeed, DeterminismSample, RunComparison, SeedRunner, WorkerLimits, Workers};
+use super::seed_runner::{CompletedSeed, DeterminismSample, RunComparison, SeedRunner};
 use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
+use super::workers::{WorkerLimits, Workers};
+use super::{JobsArg, ScenarioArgs, SimArg, SystemArg};
 use crate::sweep_results::ExpectedVerdict;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
@@ -23,17 +24,16 @@ use schism_report::atomic_file::write_atomic;
 use schism_report::compare::find_tolerance;
 use schism_report::terminal_style::pluralize;
 use schism_report::{command_name, recording_file, shell_quote};
-use schism_run::generator::create_generator;
-use schism_run::{ErrorClass, RunError, RunOptions, System, execute};
+use schism_run::{RunError, RunOptions, System, execute};
 use schism_scenario::recorded_inputs::hash_file;
 use schism_scenario::{Generator, RunInput};
-use schism_search::runner::{Runner, watchdog};
-use schism_search::sweep::{SweepControl, sweep};
+use schism_search::tally::{SeedReport, SeedTally};
+use schism_search::{CompletedCase, ResultOrder, Search, SearchControl};
 use schism_trace::digest;
 use schism_trace::rng::seed_range::SeedRange;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Arguments of `schism sweep`.
 #[derive(Args)]
@@ -66,13 +66,8 @@ pub(crate) struct SweepArgs {
     /// plus 1 for every 50 seeds, up to 5].
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
-    /// Wall-clock time for which a seed may make no progress, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = watchdog::DEFAULT_LIMIT.as_secs())]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
-    seed_timeout: u64,
-    /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
-    #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
-    memory: u64,
+    #[command(flatten)]
+    worker_limits: WorkerLimits,
     /// Whether the simulator is `fast` unless the scenario or `--sim` selects one.
     #[arg(skip)]
     prefers_fast: bool,
@@ -103,10 +98,8 @@ impl SweepArgs {
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (input, system) = self.prepare()?;
-        let workers = self.create_workers(system);
-        let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &|spec| {
-            workers.measure(spec)
-        })?;
+        let workers = Workers::new(system, &self.scenario_args.run_options(), self.worker_limits);
+        let generator = workers.create_generator(&input)?;
 
         // An enumeration has one seed for each schedule.
         if let Some(bound) = generator.schedule_bound() {
@@ -142,7 +135,7 @@ impl SweepArgs {
         let remaining = state.remaining_seeds(seeds, resumed_log);
 
         let started = Instant::now();
-        state.run_seeds(remaining, runner, &interrupt, started)?;
+        state.run_seeds(remaining, &runner, &interrupt, started)?;
 
         let stop_reason = if interrupt.is_set() {
             Some("a signal".into())
@@ -150,14 +143,6 @@ impl SweepArgs {
             self.limits.stop_reason(started, state.results.failure_count)
         };
         state.finish(started, seeds, stop_reason)
-    }
-
-    fn create_workers(&self, system: System) -> Workers {
-        let limits = WorkerLimits {
-            timeout: Duration::from_secs(self.seed_timeout),
-            memory_mb: self.memory,
-        };
-        Workers::new(system, &self.scenario_args.run_options(), limits)
     }
 
     /// Loads the scenario, and selects the system and the simulator.
@@ -225,14 +210,20 @@ impl SweepArgs {
     }
 }
 
+impl AsMut<SeedTally> for SweepState<'_> {
+    fn as_mut(&mut self) -> &mut SeedTally {
+        &mut self.results.summary.tally
+    }
+}
+
 impl SweepState<'_> {
     /// Returns the seeds that have yet to run: the pending replacements, then those of `seeds` that `log` lacks.
-    fn remaining_seeds(&self, seeds: SeedRange, log: ParsedLog) -> impl Iterator<Item = u64> + Send + use<> {
+    fn remaining_seeds(&self, seeds: SeedRange, log: ParsedLog) -> impl Iterator<Item = u64> + use<> {
         // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
         let finished: BTreeSet<u64> = log.entries.into_keys().collect();
         let unfinished = seeds.iter().filter(move |seed| !finished.contains(seed));
 
-        let replacements = self.results.summary.tally.pending.clone();
+        let replacements = self.results.summary.tally.pending_seeds();
         replacements.into_iter().chain(unfinished)
     }
 
@@ -247,15 +238,15 @@ impl SweepState<'_> {
     /// Runs `seeds` in parallel and adds their results, until they end or a limit, a signal or an error stops the sweep.
     fn run_seeds(
         &mut self,
-        seeds: impl Iterator<Item = u64> + Send + 'static,
-        runner: SeedRunner,
+        seeds: impl Iterator<Item = u64>,
+        runner: &SeedRunner,
         interrupt: &InterruptFlag,
         started: Instant,
     ) -> Result<(), CliError> {
         let args = self.sweep;
         let poll_control = || {
             if interrupt.is_set() {
-                SweepControl::Stop
+                SearchControl::Stop
             } else {
                 // Only the time limit can be reached between two results.
                 let failures = 0;
@@ -263,19 +254,20 @@ impl SweepState<'_> {
             }
         };
 
+        let search = Search {
+            cases: runner,
+            jobs: args.jobs.count(),
+            order: ResultOrder::Completion,
+            poll_control: &poll_control,
+        };
+
         // The callback cannot return an error, so it stores the error here and stops the sweep.
         let mut sweep_result = Ok(());
-        let run_seed = move |seed| runner.run(seed);
-        sweep(seeds, args.jobs.count(), run_seed, &poll_control, |seed, result| {
-            let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-            match self.add_result(seed, result) {
-                Ok(SweepControl::Continue) => args.limits.sweep_control(started, self.results.failure_count),
-                Ok(control) => control,
-                Err(error) => {
-                    sweep_result = Err(error);
-                    SweepControl::Stop
-                }
-            }
+        search.run(seeds, self, |state, case| {
+            state.add_result(case, started).unwrap_or_else(|error| {
+                sweep_result = Err(error);
+                SearchControl::Stop
+            })
         });
 
         self.bar.finish_and_clear();
@@ -351,11 +343,15 @@ impl SweepState<'_> {
         Ok(status)
     }
 
-    /// Logs and counts a finished seed, and reports any failure immediately.
-    fn add_result(&mut self, seed: u64, result: Result<CompletedSeed, RunError>) -> Result<SweepControl, CliError> {
-        if let Err(error) = &result
-            && self.results.summary.tally.should_give_up(error)
-        {
+    /// Logs a finished seed, and reports any failure immediately.
+    fn add_result(&mut self, case: CompletedCase<CompletedSeed>, started: Instant) -> Result<SearchControl, CliError> {
+        let CompletedCase {
+            report,
+            result,
+            gives_up,
+        } = case;
+        let seed = report.seed;
+        if gives_up && let Err(error) = &result {
             return Err(self.give_up_error(seed, error).into());
         }
 
@@ -368,31 +364,31 @@ impl SweepState<'_> {
             log.append(seed, &result);
         }
 
-        let control = match result {
+        match result {
             Ok(completed) => {
                 if let Some(comparison) = completed.determinism {
                     self.add_determinism_check(seed, comparison);
                 }
                 let entry = SeedEntry::Outcome(Box::new(completed.summary.outcome));
-                self.add_entry(seed, &entry, completed.violation_file)?
+                self.add_entry(report, &entry, completed.violation_file)?;
             }
-            Err(aborted) => self.add_entry(seed, &SeedEntry::NoOutcome(aborted), None)?,
-        };
+            Err(aborted) => self.add_entry(report, &SeedEntry::NoOutcome(aborted), None)?,
+        }
         self.show_progress();
 
         // Stop if stdout cannot be written and there is no log file, because further results would be lost.
         if self.terminal.has_write_error() && self.log.is_none() {
-            return Ok(SweepControl::Stop);
+            return Ok(SearchControl::Stop);
         }
-        Ok(control)
+        Ok(self.sweep.limits.sweep_control(started, self.results.failure_count))
     }
 
     /// Returns the error with which the sweep ends, because `seed` has failed with `error`.
     fn give_up_error(&self, seed: u64, error: &RunError) -> RunError {
         let command = self.results.reproduce_command(seed);
         let summary = match self.results.summary.tally.seeds {
-            0 => String::new(),
-            earlier => format!("giving up after {} seeds without a verdict; ", earlier + 1),
+            1 => String::new(),
+            seeds => format!("giving up after {seeds} seeds without a verdict; "),
         };
         RunError::new(
             error.class,
@@ -407,9 +403,10 @@ impl SweepState<'_> {
         }
     }
 
-    /// Counts a seed, and prints it if it has failed. Saves its `recording` if the results ask for that, which they do
+    /// Adds a seed, and prints it if it has failed. Saves its `recording` if the results ask for that, which they do
     /// for the smallest run with a symptom.
-    fn add_entry(&mut self, seed: u64, entry: &SeedEntry, recording: Option<String>) -> Result<SweepControl, CliError> {
+    fn add_entry(&mut self, report: SeedReport, entry: &SeedEntry, recording: Option<String>) -> Result<(), CliError> {
+        let seed = report.seed;
         let system = self.results.summary.system.clone();
         let scenario = self.results.summary.scenario.clone();
 
@@ -429,9 +426,9 @@ impl SweepState<'_> {
                 }
             }
         };
-        let failure = self.results.add(entry, save_recording);
+        let failure = self.results.add(report, entry, save_recording);
         let Some(failure) = failure else {
-            return Ok(SweepControl::Continue);
+            return Ok(());
         };
 
         if let Some(error) = write_error {
@@ -442,11 +439,7 @@ impl SweepState<'_> {
             self.has_recording_failed = true;
         }
         self.bar.suspend(|| self.terminal.print_report(failure));
-
-        match failure.report.replaced_by {
-            Some(replacement) => Ok(SweepControl::Replace(replacement)),
-            None => Ok(SweepControl::Continue),
-        }
+        Ok(())
     }
 }
 

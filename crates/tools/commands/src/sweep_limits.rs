@@ -4,7 +4,7 @@ use super::exit_status::CliError;
 use crate::sweep_results::log::ShardInfo;
 use clap::Args;
 use schism_report::terminal_style::pluralize;
-use schism_search::sweep::SweepControl;
+use schism_search::SearchControl;
 use schism_trace::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard, ShardError, parse_seed};
 use std::time::{Duration, Instant};
 
@@ -122,11 +122,11 @@ impl SweepLimits {
     }
 
     /// Returns whether the sweep should continue or finish.
-    pub(crate) fn sweep_control(&self, started: Instant, failures: u64) -> SweepControl {
+    pub(crate) fn sweep_control(&self, started: Instant, failures: u64) -> SearchControl {
         if self.stop_reason(started, failures).is_some() {
-            SweepControl::Finish
+            SearchControl::Finish
         } else {
-            SweepControl::Continue
+            SearchControl::Continue
         }
     }
 

@@ -1,4 +1,4 @@
-//! `schism worker`: an internal command that runs seeds sequentially for a sweep or a determinism check.
+//! `schism worker`: an internal command that runs seeds sequentially for a search or a determinism check.
 //!
 //! A worker reads a [`WorkerSetup`] and then responds to each [`WorkerRequest`] with a [`WorkerResponse`] or a
 //! [`RunError`].
@@ -6,10 +6,11 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
 use super::stop_signals::InterruptFlag;
+use crate::report::partition_grid::PartitionActivity;
 use schism_checks::Verdict;
 use schism_run::{RunError, RunOptions, System};
 use schism_search::runner::{Capture, InProcessRunner, RunRequest, RunSummary};
-use schism_search::sweep::worker_process::{self, WorkerError, WorkerProcess};
+use schism_search::worker::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
 use std::process::Command;
 
@@ -29,6 +30,8 @@ pub(crate) struct WorkerRequest {
     pub capture: Capture,
     /// Whether to return the file for a violation, which is much cheaper to send than its [`RunSummary::recording`].
     pub formats_violation: bool,
+    /// Whether to return what the nodes did during the partition of the run.
+    pub observes_partition: bool,
 }
 
 /// The result of a run that has completed.
@@ -37,6 +40,8 @@ pub(crate) struct WorkerResponse {
     pub summary: RunSummary,
     /// The recording of a violation as TOML, if requested.
     pub violation_file: Option<String>,
+    /// What the nodes did during the partition, if requested.
+    pub partition: Option<PartitionActivity>,
 }
 
 impl WorkerSetup {
@@ -65,6 +70,7 @@ impl WorkerRequest {
             run,
             capture,
             formats_violation: false,
+            observes_partition: false,
         }
     }
 
@@ -74,6 +80,7 @@ impl WorkerRequest {
         let has_file = self.formats_violation && run.outcome.verdict == Verdict::Violation;
         let violation_file = has_file.then(|| run.to_recording().to_toml());
         Ok(WorkerResponse {
+            partition: self.observes_partition.then(|| PartitionActivity::new(&run)),
             summary: RunSummary::new(run, self.capture),
             violation_file,
         })

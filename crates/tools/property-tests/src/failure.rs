@@ -2,14 +2,12 @@
 
 use crate::scenario_builder::Schedule;
 use crate::tested_system::TestedSystem;
-use schism_checks::CheckName;
-use schism_report::atomic_file::write_atomic;
-use schism_report::recording_file::recording_file_name;
 use schism_run::{ErrorClass, RunError, RunOutcome};
-use schism_scenario::shrink::{self, ShrinkLimits};
-use schism_scenario::{Recording, RunSpec};
-use schism_search::runner::{Capture, RecordingPolicy, RunSummary, determinism};
-use schism_search::shrink::Shrinker;
+use schism_scenario::shrink::FailedCheck;
+use schism_search::failure::{FAILURE_CAPTURE, FailureRecorder, SaveError};
+use schism_search::runner::determinism;
+use schism_search::tally::SeedReport;
+use schism_search::test_options::TestOptions;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -26,19 +24,21 @@ pub enum Failure {
     /// A run could not be completed or repeated.
     NoVerdict {
         /// The position of the case in its test, counted from 1.
-        number: usize,
+        number: u64,
         /// The cause.
         error: RunError,
     },
     /// Too many cases did not test what they should.
     Inconclusive {
         /// The number of cases that were run.
-        tried: usize,
+        tried: u64,
         /// The number of conclusive ones.
-        conclusive: u32,
-        /// The reasons of the last case.
-        reasons: Vec<String>,
+        conclusive: u64,
+        /// The last inconclusive case, if there is one.
+        example: Option<Box<SeedReport>>,
     },
+    /// `PROPTEST_CASES` is 0.
+    NoCases,
     /// Too few cases reached the coverage points with these names.
     RareCoveragePoints(Vec<&'static str>),
     /// A saved case no longer generates the run for which it was saved.
@@ -53,19 +53,33 @@ pub enum Failure {
 /// A case in which the property does not hold.
 pub struct FailedCase {
     /// The position of the case in its test, counted from 1.
-    number: usize,
-    /// The minimized run.
-    pub recording: Recording,
-    /// Its outcome.
-    pub outcome: RunOutcome,
-    report: String,
+    number: u64,
+    /// The outcome of the recorded run, unless that has aborted or hung.
+    pub outcome: Option<RunOutcome>,
+    /// The most specific failure of the original run, unless only the test rejects that.
+    failed: Option<FailedCheck>,
+    is_minimized: bool,
+    /// The steps that led to the failure, if the run has completed.
+    report: Option<String>,
     replay_command: String,
+    html_report: Option<PathBuf>,
+    saved: Option<Result<PathBuf, SaveError>>,
+}
+
+/// A case that has failed or has no verdict, before it is explained.
+pub(crate) struct FailingCase {
+    /// The position of the case in its test, counted from 1.
+    pub number: u64,
+    pub schedule: Schedule,
+    /// The error of a run that has not completed.
+    pub error: Option<RunError>,
 }
 
 impl Failure {
-    /// Records the run of a schedule that has failed, and first minimizes it if `shrinks` is set.
-    pub(crate) fn explain(number: usize, system: &dyn TestedSystem, schedule: &Schedule, shrinks: bool) -> Failure {
-        match FailedCase::new(number, system, schedule, shrinks) {
+    /// Minimizes and records the run of `case`.
+    pub(crate) fn explain(system: &dyn TestedSystem, case: FailingCase, options: TestOptions) -> Failure {
+        let number = case.number;
+        match FailedCase::new(system, case, options) {
             Ok(case) => Failure::Case(Box::new(case)),
             Err(error) => Failure::NoVerdict { number, error },
         }
@@ -73,76 +87,54 @@ impl Failure {
 }
 
 impl FailedCase {
-    fn new(
-        number: usize,
-        system: &dyn TestedSystem,
-        schedule: &Schedule,
-        shrinks: bool,
-    ) -> Result<FailedCase, RunError> {
-        let spec = system.generate(schedule)?;
-        let mut run = run_and_replay(system, &spec)?;
-        if shrinks && let Some(check) = run.outcome.most_specific_failure() {
-            run = run_and_replay(system, &minimize(system, &spec, check)?)?;
-        }
+    fn new(system: &dyn TestedSystem, case: FailingCase, options: TestOptions) -> Result<FailedCase, RunError> {
+        let runner = system.runner();
+        let spec = system.generate(&case.schedule)?;
+        let result = match case.error {
+            // Repeating a run that hangs would take minutes.
+            Some(error) => Err(error),
+            None => runner.run(&spec, FAILURE_CAPTURE),
+        };
 
-        let recording = run.recording.expect("a recording was requested");
-        let path = system.output_dir().join(recording_file_name(&recording, ""));
-        write_atomic(&path, recording.to_toml()).map_err(|error| {
-            RunError::new(
-                ErrorClass::Internal,
-                format!("it fails, but {} cannot be written: {error}", path.display()),
-            )
-        })?;
+        let recorder = FailureRecorder {
+            runner: &*runner,
+            files: system.failure_files(),
+            options,
+            jobs: system.jobs(),
+            default_budget_ms: |_| DEFAULT_SHRINK_BUDGET_MS,
+            determinism_remedy: NONDETERMINISM_REMEDY,
+            cache_file: None,
+            simplify: &|spec, still_fails| system.simplify(spec, still_fails),
+        };
+        let recorded = recorder.record(&spec, result)?;
+        let file = recorded
+            .file
+            .map_err(|error| RunError::new(ErrorClass::Internal, format!("it fails, but {error}")))?;
 
+        let (outcome, report) = recorded.run.map(|run| (run.outcome, run.report)).unzip();
         Ok(FailedCase {
-            number,
-            recording,
-            outcome: run.outcome,
-            report: run.report.expect("a report was requested"),
-            replay_command: system.replay_command(&path),
+            number: case.number,
+            html_report: outcome
+                .as_ref()
+                .and_then(|_| system.write_html_report(&recorded.spec, &file)),
+            outcome,
+            failed: recorded.failed.into_iter().next(),
+            is_minimized: recorded.minimized.is_some(),
+            report: report.flatten(),
+            replay_command: system.replay_command(&file),
+            saved: recorded.saved,
         })
     }
 }
 
-/// Runs `spec`, and checks that its recording is the same run. The result has the recording and the report.
-pub(crate) fn run_and_replay(system: &dyn TestedSystem, spec: &RunSpec) -> Result<RunSummary, RunError> {
-    let capture = Capture {
-        recording: RecordingPolicy::Always,
-        trace: true,
-        report: true,
-        ..Capture::default()
-    };
+/// Checks that the run of `schedule` and its recording are the same run.
+pub(crate) fn check_determinism(system: &dyn TestedSystem, schedule: &Schedule) -> Result<(), RunError> {
     let runner = system.runner();
-    let run = runner.run(spec, capture)?;
+    let spec = system.generate(schedule)?;
+    let run = runner.run(&spec, FAILURE_CAPTURE)?;
 
-    determinism::check(&*runner, spec, &run, NONDETERMINISM_REMEDY)
-        .map_err(|difference| RunError::new(ErrorClass::UnusableSystem, difference))?;
-    Ok(run)
-}
-
-/// Removes the faults, operations and nodes without which `check` still fails.
-fn minimize(system: &dyn TestedSystem, spec: &RunSpec, check: CheckName) -> Result<RunSpec, RunError> {
-    let budget_ms = system.shrink_budget_ms().unwrap_or(DEFAULT_SHRINK_BUDGET_MS);
-    if budget_ms == 0 {
-        return Ok(spec.clone());
-    }
-
-    let runner = system.runner();
-    let limits = ShrinkLimits {
-        jobs: rayon::current_num_threads(),
-        simulated_ms: budget_ms,
-    };
-
-    let shrinker = Shrinker::new(&*runner, &system.name(), spec)?;
-    let minimal = shrinker
-        .minimize(shrink::Failure::Check(check), &limits)
-        .map_err(|error| RunError::new(ErrorClass::UnusableSystem, error))?;
-
-    let still_fails = |candidate: &RunSpec| {
-        let result = runner.run(candidate, Capture::default());
-        result.is_ok_and(|run| run.outcome.most_specific_failure() == Some(check))
-    };
-    Ok(system.simplify(minimal.recording.spec, &still_fails))
+    determinism::check(&*runner, &spec, &run, NONDETERMINISM_REMEDY)
+        .map_err(|difference| RunError::new(ErrorClass::UnusableSystem, difference))
 }
 
 impl fmt::Debug for Failure {
@@ -153,14 +145,15 @@ impl fmt::Debug for Failure {
             Failure::Inconclusive {
                 tried,
                 conclusive,
-                reasons,
+                example,
             } => {
-                write!(
-                    f,
-                    "no case fails, but only {conclusive} of {tried} are conclusive; in the last, {}",
-                    reasons.join("; ")
-                )
+                write!(f, "no case fails, but only {conclusive} of {tried} are conclusive")?;
+                match example {
+                    Some(report) => write!(f, "; case {} is {}", report.seed + 1, report.reason),
+                    None => Ok(()),
+                }
             }
+            Failure::NoCases => f.write_str("nothing was tested, because PROPTEST_CASES is 0"),
             Failure::RareCoveragePoints(names) => {
                 write!(
                     f,
@@ -182,22 +175,37 @@ impl fmt::Debug for Failure {
 
 impl fmt::Debug for FailedCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FailedCase { number, outcome, .. } = self;
-
-        match outcome.most_specific_failure() {
-            Some(check) => {
-                writeln!(
-                    f,
-                    "case {number} fails {}, and was minimized to this run:",
-                    check.name()
-                )?;
-                f.write_str(&self.report)?;
+        let number = self.number;
+        match (&self.failed, &self.outcome) {
+            (Some(failed), _) => {
+                let run = if self.is_minimized {
+                    ", and was minimized to this run"
+                } else {
+                    " in this run"
+                };
+                writeln!(f, "case {number} fails {}{run}:", failed.check.name())?;
+                match &self.report {
+                    Some(report) => f.write_str(report)?,
+                    None => writeln!(f, "{}", failed.explanation)?,
+                }
             }
-            None if outcome.two_writers_s > 0.0 => writeln!(f, "case {number} has two leaders that serve writes")?,
-            None if outcome.is_conclusive() => writeln!(f, "case {number} passes every check, but not this test")?,
-            None => writeln!(f, "case {number} is inconclusive: {}", outcome.inconclusive.join("; "))?,
+            (None, Some(outcome)) if outcome.two_writers_s > 0.0 => {
+                writeln!(f, "case {number} has two leaders that serve writes")?;
+            }
+            (None, Some(outcome)) if !outcome.is_conclusive() => {
+                writeln!(f, "case {number} is inconclusive: {}", outcome.inconclusive.join("; "))?;
+            }
+            (None, _) => writeln!(f, "case {number} passes every check, but not this test")?,
         }
 
-        write!(f, "replay: {}", self.replay_command)
+        write!(f, "replay: {}", self.replay_command)?;
+        if let Some(page) = &self.html_report {
+            write!(f, "\nreport: {}", page.display())?;
+        }
+        match &self.saved {
+            Some(Ok(file)) => write!(f, "\nsaved: {}", file.display()),
+            Some(Err(error)) => write!(f, "\nnot saved: {error}"),
+            None => Ok(()),
+        }
     }
 }

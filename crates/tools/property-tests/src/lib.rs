@@ -12,6 +12,7 @@
 //! * [`Failure`] is a minimized run, with its explanation and its replay command.
 
 pub mod actions;
+mod cases;
 mod cluster;
 mod coverage;
 mod failure;

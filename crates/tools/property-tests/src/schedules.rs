@@ -1,12 +1,15 @@
 //! Checks a property under fixed fault schedules.
 
+use crate::cases::{CaseResults, ScheduleCases};
 use crate::failure::Failure;
 use crate::scenario_builder::{BASE, ScenarioBuilder, Schedule};
-use crate::tested_system::{TestedSystem, run_in_parallel};
+use crate::tested_system::TestedSystem;
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::PowerLoss;
 use schism_run::RunOutcome;
 use schism_scenario::Scenario;
+use schism_search::tally::SearchKind;
+use schism_search::{Search, SearchControl};
 
 /// The number of consecutive writes and syncs that are interrupted. They span a few appends and a snapshot.
 const INTERRUPTED_OPERATIONS: u64 = 16;
@@ -78,11 +81,12 @@ fn lose_power_in_turn(at_operation: u64) -> ScenarioBuilder {
 /// Checks that the outcome of `system` `holds` under each schedule, and returns the outcomes.
 ///
 /// # Errors
-/// Returns the first run that fails or has no verdict.
+/// Returns the first run that fails or has no verdict. If there is none, returns an error if more than half of the runs are
+/// inconclusive.
 pub fn check_schedules(
     schedules: &[Schedule],
     system: &dyn TestedSystem,
-    holds: impl Fn(&RunOutcome) -> bool,
+    holds: impl Fn(&RunOutcome) -> bool + Sync,
 ) -> Result<Vec<RunOutcome>, Failure> {
     // Generic code would be compiled again, and optimized, in each test that calls this.
     run_schedules(schedules, system, &holds)
@@ -91,18 +95,29 @@ pub fn check_schedules(
 fn run_schedules(
     schedules: &[Schedule],
     system: &dyn TestedSystem,
-    holds: &dyn Fn(&RunOutcome) -> bool,
+    holds: &(dyn Fn(&RunOutcome) -> bool + Sync),
 ) -> Result<Vec<RunOutcome>, Failure> {
-    let results = run_in_parallel(schedules, |schedule| system.run(schedule));
-
+    let cases = ScheduleCases {
+        system,
+        schedules,
+        holds,
+    };
+    let mut results = CaseResults::new(SearchKind::Schedules);
     let mut outcomes = Vec::new();
-    for (schedule, result) in schedules.iter().zip(results) {
-        let number = outcomes.len() + 1;
-        let run = result.map_err(|error| Failure::NoVerdict { number, error })?;
-        if !holds(&run.outcome) {
-            return Err(Failure::explain(number, system, schedule, true));
+    Search::new(&cases, system.jobs()).run(0..schedules.len() as u64, &mut results, |results, case| {
+        results.add(&schedules[case.report.seed as usize], case.report, &case.result);
+        outcomes.extend(case.result.map(|run| run.outcome));
+
+        if results.failing.is_some() {
+            SearchControl::Stop
+        } else {
+            SearchControl::Continue
         }
-        outcomes.push(run.outcome);
+    });
+
+    if let Some(failing) = results.failing.take() {
+        return Err(Failure::explain(system, failing, system.options()));
     }
+    results.check_conclusive()?;
     Ok(outcomes)
 }

@@ -7,10 +7,10 @@ use crate::failure::Failure;
 use crate::is_safe_and_recovers;
 use crate::step_lists::steps;
 use crate::testbed::Testbed;
-use crate::tested_system::{TestedSystem, run_in_parallel};
+use crate::tested_system::TestedSystem;
 use proptest::prelude::*;
 use proptest::strategy::Union;
-use proptest::test_runner::{TestError, TestRunner};
+use proptest::test_runner::TestRunner;
 use schism_faults::step::Step;
 use std::cell::{Cell, RefCell};
 use strum::VariantArray;
@@ -33,59 +33,33 @@ pub fn check_property(source_file: &'static str, system: &dyn TestedSystem, case
     let step_lists = Focus::VARIANTS.iter().map(|focus| steps(focus.actions()));
     let strategy = (clusters(), Union::new(step_lists)).boxed();
 
-    let mut config = testbed.config();
+    // proptest asks for one result at a time. The cases are listed in advance, so that they can run in parallel.
+    let config = testbed.config();
     // The faults at a certain disk operation miss a store that makes few or none.
-    config.max_global_rejects *= 2;
-
-    // proptest asks for one result at a time. The cases are known in advance, so that they can run in parallel.
-    let listed = list_cases(&config, &strategy);
+    let max_inconclusive = config.max_global_rejects.saturating_mul(2);
+    let saved_count = list_cases(&config, &strategy, 0).len();
+    let listed = list_cases(&config, &strategy, config.cases.saturating_add(max_inconclusive));
     let schedules: Vec<_> = listed
         .iter()
         .map(|(cluster, steps)| cluster.to_schedule(steps))
         .collect();
-    let results = RefCell::new(run_in_parallel(&schedules, |schedule| system.run(schedule)));
 
-    // This function enforces the limit itself, because proptest would print a long notice on reaching it.
-    let is_minimizing = system.shrink_budget_ms() != Some(0);
-    let shrink_runs = Cell::new(if is_minimizing {
-        config.max_shrink_iters.min(MAX_SHRINK_RUNS)
-    } else {
-        0
-    });
-    config.max_shrink_iters = u32::MAX - 1;
-    let has_failed = Cell::new(false);
-
-    let result = TestRunner::new(config).run(&strategy, |case| {
-        if has_failed.get() {
-            prop_assume!(shrink_runs.get() > 0);
-            shrink_runs.update(|runs| runs - 1);
-
-            let (cluster, steps) = case;
-            prop_assert!(is_safe_and_recovers(&testbed.simulate(&cluster, &steps)?));
-            return Ok(());
-        }
-
-        let index = testbed.tried();
-        assert_eq!(listed[index], case, "one seed should always generate the same cases");
-        let result = results.borrow_mut().next().expect("each listed case has a result");
-
-        let outcome = testbed.record(schedules[index].clone(), result);
-        has_failed.set(!outcome.as_ref().is_ok_and(is_safe_and_recovers));
-        prop_assert!(!has_failed.get());
-        prop_assume!(outcome?.is_conclusive());
-        Ok(())
-    });
-
-    if let Err(error @ TestError::Fail(..)) = result {
-        assert!(has_failed.get(), "{error}");
+    if let Some(failing_index) = testbed.search(&schedules, saved_count) {
+        let is_minimizing = system.options().shrink_budget_ms != Some(0);
+        let max_runs = if is_minimizing {
+            config.max_shrink_iters.min(MAX_SHRINK_RUNS)
+        } else {
+            0
+        };
+        shrink_last_case(&testbed, &strategy, &listed[..=failing_index], max_runs);
     }
     testbed.finish()
 }
 
-/// Returns every case that a runner with `config` may try, in order. Persisted failures come first.
-fn list_cases(config: &ProptestConfig, strategy: &BoxedStrategy<Case>) -> Vec<Case> {
+/// Returns the saved cases of a runner with `config`, and then so many `new_cases`.
+fn list_cases(config: &ProptestConfig, strategy: &BoxedStrategy<Case>, new_cases: u32) -> Vec<Case> {
     let config = ProptestConfig {
-        cases: config.cases + config.max_global_rejects + 1,
+        cases: new_cases,
         ..config.clone()
     };
 
@@ -96,4 +70,36 @@ fn list_cases(config: &ProptestConfig, strategy: &BoxedStrategy<Case>) -> Vec<Ca
     };
     TestRunner::new(config).run(strategy, record).unwrap();
     cases.into_inner()
+}
+
+/// Makes proptest generate the `tried` cases again, so that it shrinks and saves the last, which has failed.
+fn shrink_last_case(testbed: &Testbed<'_>, strategy: &BoxedStrategy<Case>, tried: &[Case], max_runs: u32) {
+    let config = ProptestConfig {
+        cases: u32::MAX,
+        // This function enforces the limit itself, because proptest would print a long notice on reaching it.
+        max_shrink_iters: u32::MAX - 1,
+        ..testbed.config()
+    };
+    let remaining_cases = RefCell::new(tried.iter());
+    let remaining_runs = Cell::new(max_runs);
+    // proptest would take a panic for a failure of the case.
+    let is_repeated = Cell::new(true);
+
+    let result = TestRunner::new(config).run(strategy, |case| {
+        let mut remaining_cases = remaining_cases.borrow_mut();
+        if let Some(expected) = remaining_cases.next() {
+            is_repeated.update(|is_repeated| is_repeated && *expected == case);
+            prop_assert!(remaining_cases.len() > 0);
+            return Ok(());
+        }
+
+        prop_assume!(remaining_runs.get() > 0);
+        remaining_runs.update(|runs| runs - 1);
+
+        let (cluster, steps) = case;
+        prop_assert!(is_safe_and_recovers(&testbed.simulate(&cluster, &steps)?));
+        Ok(())
+    });
+    assert!(result.is_err(), "the last case fails");
+    assert!(is_repeated.get(), "one seed should always generate the same cases");
 }

@@ -1,9 +1,10 @@
 //! Runs the cases that proptest generates for one property.
 
 use crate::actions::Focus;
+use crate::cases::{CaseResults, ScheduleCases, run_case};
 use crate::cluster::Cluster;
 use crate::coverage::Coverage;
-use crate::failure::{Failure, run_and_replay};
+use crate::failure::Failure;
 use crate::is_safe_and_recovers;
 use crate::saved_cases::{Fingerprint, SavedCases};
 use crate::scenario_builder::Schedule;
@@ -13,6 +14,8 @@ use proptest::test_runner::{RngSeed, contextualize_config};
 use schism_faults::step::Step;
 use schism_run::{RunError, RunOutcome};
 use schism_search::runner::RunSummary;
+use schism_search::tally::{Assessment, SearchKind, SeedClass, SeedReport, SeedTally};
+use schism_search::{Search, SearchControl};
 use std::cell::RefCell;
 
 /// The default limit on the runs with which proptest shrinks a case.
@@ -33,15 +36,27 @@ struct Progress {
     /// The cases up to the first that has failed. Those that follow are proptest's attempts to shrink it.
     tried: Vec<Fingerprint>,
     coverage: Coverage,
-    /// The reasons why the last case was inconclusive.
-    last_reasons: Vec<String>,
-    end: Option<SearchEnd>,
+    /// While proptest shrinks the failing case, its schedule is the last in which the property did not hold.
+    results: CaseResults,
 }
 
-enum SearchEnd {
-    /// The last run in which the property did not hold, which is the simplest.
-    Failed(Box<Schedule>),
-    NoVerdict(RunError),
+impl AsMut<SeedTally> for Progress {
+    fn as_mut(&mut self) -> &mut SeedTally {
+        &mut self.results.tally
+    }
+}
+
+impl Progress {
+    /// Adds a case for which the tally has returned `report`.
+    fn add(&mut self, schedule: &Schedule, report: SeedReport, result: &Result<RunSummary, RunError>) {
+        self.tried.push(Fingerprint::of(schedule));
+        if let Ok(run) = result
+            && report.class == SeedClass::Expected
+        {
+            self.coverage.add(&run.coverage);
+        }
+        self.results.add(schedule, report, result);
+    }
 }
 
 impl<'a> Testbed<'a> {
@@ -62,13 +77,18 @@ impl<'a> Testbed<'a> {
             max_shrink_iters: MAX_SHRINK_ITERS,
             ..ProptestConfig::default()
         });
-        config.max_global_rejects = config.cases + 20;
+        if let Some(seeds) = system.options().seeds {
+            config.rng_seed = RngSeed::Fixed(seeds.iter().start);
+            config.cases = seeds.count().try_into().unwrap_or(u32::MAX);
+        }
+        config.max_global_rejects = config.cases.saturating_add(20);
 
         let progress = Progress {
             tried: Vec::new(),
             coverage: Coverage::new(focus, &system.excluded_faults()),
-            last_reasons: Vec::new(),
-            end: None,
+            results: CaseResults::new(SearchKind::Property {
+                cases: config.cases.into(),
+            }),
         };
         Testbed {
             system,
@@ -79,7 +99,8 @@ impl<'a> Testbed<'a> {
     }
 
     /// Returns proptest's configuration. Its seed is fixed, so results are reproducible, and at most half of the cases may
-    /// be rejected. Environment variables such as `PROPTEST_CASES` and `PROPTEST_RNG_SEED` override it.
+    /// be rejected. Environment variables such as `PROPTEST_CASES` and `PROPTEST_RNG_SEED` override it, and the seeds of
+    /// [`TestedSystem::options`] override those.
     pub fn config(&self) -> ProptestConfig {
         self.config.clone()
     }
@@ -87,59 +108,62 @@ impl<'a> Testbed<'a> {
     /// Runs `steps` on `cluster`, checks the run, and returns the results of all checks.
     ///
     /// # Errors
-    /// Returns a failure if the run has no verdict, for example because a node hangs. Such a case is not shrunk.
+    /// Returns a failure if the run does not complete, for example because a node hangs. proptest does not shrink such a case.
     pub fn simulate(&self, cluster: &Cluster, steps: &[Step]) -> Result<RunOutcome, TestCaseError> {
-        if let Some(SearchEnd::NoVerdict(_)) = self.progress.borrow().end {
-            return Err(TestCaseError::reject("an earlier case has no verdict"));
-        }
-
         let schedule = cluster.to_schedule(steps);
-        let result = self.system.run(&schedule);
-        self.record(schedule, result)
-    }
-
-    /// Records the result of `schedule`.
-    pub(crate) fn record(
-        &self,
-        schedule: Schedule,
-        mut result: Result<RunSummary, RunError>,
-    ) -> Result<RunOutcome, TestCaseError> {
         let mut progress = self.progress.borrow_mut();
-        let is_shrinking = progress.end.is_some();
-        if !is_shrinking {
-            if progress.tried.is_empty() {
-                result = result.and_then(|run| self.check_determinism(&schedule).map(|()| run));
+
+        // After a failure, proptest is shrinking it.
+        if let Some(failing) = &mut progress.results.failing {
+            if failing.error.is_some() {
+                return Err(TestCaseError::reject("an earlier run has not completed"));
             }
-            progress.tried.push(Fingerprint::of(&schedule));
+
+            let result = self.system.run(&schedule);
+            let run = result.map_err(|error| TestCaseError::reject(error.to_string()))?;
+            if !is_safe_and_recovers(&run.outcome) {
+                failing.schedule = schedule;
+            }
+            return Ok(run.outcome);
         }
 
-        let run = match result {
-            Ok(run) => run,
-            Err(error) if is_shrinking => return Err(TestCaseError::reject(error.to_string())),
-            Err(error) => {
-                progress.end = Some(SearchEnd::NoVerdict(error));
-                return Err(TestCaseError::fail("the run has no verdict"));
-            }
+        let tally = &mut progress.results.tally;
+        let index = tally.seeds;
+        let result = run_case(self.system, &schedule, index);
+        let report = match &result {
+            Ok(RunSummary { outcome, .. }) => tally.add_run(
+                index,
+                Assessment::from_expectation(outcome, is_safe_and_recovers(outcome)),
+            ),
+            Err(error) => tally.add_error(index, error),
         };
+        progress.add(&schedule, report, &result);
 
-        if !is_safe_and_recovers(&run.outcome) {
-            progress.end = Some(SearchEnd::Failed(Box::new(schedule)));
-        } else if !run.outcome.is_conclusive() {
-            progress.last_reasons.clone_from(&run.outcome.inconclusive);
-        } else if !is_shrinking {
-            progress.coverage.add(&run.coverage);
-        }
+        let run = result.map_err(|_| TestCaseError::fail("the run has not completed"))?;
         Ok(run.outcome)
     }
 
-    fn check_determinism(&self, schedule: &Schedule) -> Result<(), RunError> {
-        run_and_replay(self.system, &self.system.generate(schedule)?)?;
-        Ok(())
-    }
+    /// Runs `schedules` in parallel until one fails or enough are conclusive, and returns the index of the one that fails.
+    /// The first `saved_count` all run.
+    pub(crate) fn search(&self, schedules: &[Schedule], saved_count: usize) -> Option<usize> {
+        let cases = ScheduleCases {
+            system: self.system,
+            schedules,
+            holds: &is_safe_and_recovers,
+        };
 
-    /// Returns the number of cases up to the first that has failed.
-    pub(crate) fn tried(&self) -> usize {
-        self.progress.borrow().tried.len()
+        let progress = &mut *self.progress.borrow_mut();
+        Search::new(&cases, self.system.jobs()).run(0..schedules.len() as u64, progress, |progress, case| {
+            progress.add(&schedules[case.report.seed as usize], case.report, &case.result);
+
+            let is_complete = progress.tried.len() >= saved_count && progress.results.tally.has_enough_conclusive();
+            if is_complete || progress.results.failing.is_some() {
+                SearchControl::Stop
+            } else {
+                SearchControl::Continue
+            }
+        });
+        progress.results.failing.as_ref().map(|_| progress.tried.len() - 1)
     }
 
     /// Ends the property, and returns the coverage points that its conclusive cases have reached.
@@ -152,37 +176,35 @@ impl<'a> Testbed<'a> {
             return Err(failure);
         }
 
-        let progress = self.progress.borrow();
-        let tried = progress.tried.len();
-        let conclusive = progress.coverage.cases();
-        if conclusive < self.config.cases.max(1) {
-            return Err(Failure::Inconclusive {
-                tried,
-                conclusive,
-                reasons: progress.last_reasons.clone(),
-            });
+        if self.config.cases == 0 {
+            return Err(Failure::NoCases);
         }
 
+        let progress = self.progress.borrow();
+        progress.results.check_conclusive()?;
         self.saved_cases.check_replayed(&progress.tried)?;
+
+        let tried = progress.tried.len();
+        let conclusive = progress.results.tally.conclusive();
         println!("None of {tried} cases failed, and {conclusive} of them were conclusive.");
         Ok(progress.coverage.clone())
     }
 
     fn take_failure(&self) -> Option<Failure> {
         let mut progress = self.progress.borrow_mut();
-        let end = progress.end.take()?;
-        let number = progress.tried.len();
-        self.saved_cases.label_new_case(progress.tried[number - 1]);
+        let failing = progress.results.failing.take()?;
+        self.saved_cases.label_new_case(*progress.tried.last()?);
 
         let system = self.system;
-        let shrinks = self.config.max_shrink_iters > 0;
-        Some(match end {
-            SearchEnd::NoVerdict(error) => Failure::NoVerdict { number, error },
-            // A simulation cannot tell a panic of its own from that of the test, so it needs another thread.
-            SearchEnd::Failed(schedule) => std::thread::scope(|scope| {
-                let explanation = scope.spawn(|| Failure::explain(number, system, &schedule, shrinks));
-                explanation.join().expect("minimizing should not panic")
-            }),
+        let mut options = system.options();
+        if self.config.max_shrink_iters == 0 {
+            options.shrink_budget_ms = Some(0);
+        }
+
+        // A simulation cannot tell a panic of its own from that of the test, so it needs another thread.
+        std::thread::scope(|scope| {
+            let explanation = scope.spawn(|| Failure::explain(system, failing, options));
+            Some(explanation.join().expect("minimizing should not panic"))
         })
     }
 }

@@ -1,27 +1,21 @@
 //! The system of a property test, and its runs.
 
 use crate::scenario_builder::{BASE, Schedule};
-use rayon::prelude::*;
 use schism_faults::kinds::FaultKindId;
 use schism_run::generator::declared_system;
 use schism_run::{RunError, RunOptions, RunPlan, System};
 use schism_scenario::{DeclaredSystem, Generator, RunSettings, RunSpec};
+use schism_search::failure::FailureFiles;
 use schism_search::runner::{Capture, InProcessRunner, RunSummary, Runner};
+use schism_search::test_options::{TestOptions, jobs_from_env};
 use schism_trace::HostId;
 use schism_trace::time::DurationExt;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::Duration;
-
-/// The number of cases that each core gets at a time. With more, cores wait less for each other, but a failure takes
-/// longer to be noticed.
-const CASES_PER_CORE: usize = 12;
 
 /// A system whose properties can be checked: a built-in [`System`], or the application of a test.
 pub trait TestedSystem: Sync {
-    /// Returns the name that recordings store.
-    fn name(&self) -> String;
-
     /// Returns the faults that the system tolerates, and its other promises, if it has these `settings`.
     fn declaration(&self, settings: &RunSettings) -> DeclaredSystem;
 
@@ -33,8 +27,17 @@ pub trait TestedSystem: Sync {
     /// Returns the runner that executes its runs.
     fn runner(&self) -> Box<dyn Runner + '_>;
 
-    /// Returns the directory for recordings.
-    fn output_dir(&self) -> PathBuf;
+    /// Returns the choices of the user.
+    fn options(&self) -> TestOptions;
+
+    /// Returns the number of concurrent runs, which does not affect any result.
+    fn jobs(&self) -> usize {
+        let cores = || std::thread::available_parallelism().ok();
+        self.options().jobs.or_else(cores).map_or(1, NonZeroUsize::get)
+    }
+
+    /// Returns the place of its recordings.
+    fn failure_files(&self) -> FailureFiles;
 
     /// Returns the shell command that replays `recording`.
     fn replay_command(&self, recording: &Path) -> String;
@@ -42,8 +45,8 @@ pub trait TestedSystem: Sync {
     /// Changes the settings that the system chooses for itself.
     fn configure(&self, _settings: &mut RunSettings) {}
 
-    /// Returns the simulated time for minimizing a failure, if the user has chosen it.
-    fn shrink_budget_ms(&self) -> Option<u64> {
+    /// Writes the HTML report of `recording`, whose run is `spec`, if the user has asked for one.
+    fn write_html_report(&self, _spec: &RunSpec, _recording: &Path) -> Option<PathBuf> {
         None
     }
 
@@ -91,10 +94,6 @@ pub trait TestedSystem: Sync {
 }
 
 impl TestedSystem for System {
-    fn name(&self) -> String {
-        self.to_string()
-    }
-
     fn declaration(&self, settings: &RunSettings) -> DeclaredSystem {
         declared_system(&*self.instantiate(settings).cluster)
     }
@@ -106,37 +105,24 @@ impl TestedSystem for System {
         })
     }
 
-    fn output_dir(&self) -> PathBuf {
-        "target/schism".into()
+    /// These tests are controlled by proptest's variables, and the commands can minimize and save their recordings.
+    fn options(&self) -> TestOptions {
+        TestOptions {
+            jobs: jobs_from_env().unwrap_or_else(|error| panic!("{error}")),
+            ..TestOptions::default()
+        }
+    }
+
+    fn failure_files(&self) -> FailureFiles {
+        FailureFiles {
+            system: self.to_string(),
+            output_dir: "target/schism".into(),
+            regressions_dir: "sims/regressions".into(),
+            executable: None,
+        }
     }
 
     fn replay_command(&self, recording: &Path) -> String {
         format!("cargo run -- replay {}", recording.display())
     }
-}
-
-/// Runs `cases` on all cores, a few ahead of the caller. The results are returned in order, so up to the first error, none
-/// depends on the number of cores, which `RAYON_NUM_THREADS` overrides.
-pub(crate) fn run_in_parallel<T: Sync>(
-    cases: &[T],
-    run: impl Fn(&T) -> Result<RunSummary, RunError> + Sync,
-) -> impl Iterator<Item = Result<RunSummary, RunError>> {
-    let batches = cases.chunks(CASES_PER_CORE * rayon::current_num_threads());
-    batches.flat_map(move |batch| run_batch(batch, &run))
-}
-
-/// Runs `cases` in parallel. Those after an error repeat it, because each run that hangs would take minutes.
-fn run_batch<T: Sync>(
-    cases: &[T],
-    run: &(impl Fn(&T) -> Result<RunSummary, RunError> + Sync),
-) -> Vec<Result<RunSummary, RunError>> {
-    let errors: Vec<OnceLock<RunError>> = vec![OnceLock::new(); cases.len()];
-    let run_case = |(index, case)| {
-        if let Some(earlier) = errors[..index].iter().find_map(OnceLock::get) {
-            return Err(earlier.clone());
-        }
-        run(case).map_err(|error| errors[index].get_or_init(|| error).clone())
-    };
-
-    cases.par_iter().with_max_len(1).enumerate().map(run_case).collect()
 }

@@ -1,6 +1,6 @@
 //! Logs the standard error of a process and keeps its tail for crash reports.
 
-use schism_search::sweep::stderr_tail::StderrTail;
+use schism_search::worker::stderr_tail::StderrTail;
 use std::fmt;
 use std::io::{self, Read};
 use std::process::ExitStatus;

@@ -20,7 +20,7 @@ use schism_commands::{CliError, CommandStatus, JobsArg, ensure_program_starts};
 use schism_node_protocol::{NodeService, response_timeout};
 use schism_run::{RunError, System};
 use schism_scenario::Scenario;
-use schism_search::sweep::worker_process::{self, WorkerError, WorkerProcess};
+use schism_search::worker::worker_process::{self, WorkerError, WorkerProcess};
 use schism_sim::environment::{Diagnosis, Feature};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,7 @@ use schism_checks::{Certificate, CheckName, Violation};
 use schism_node_protocol::{EventJournal, abbreviate};
 use schism_run::cluster_state::role_periods;
 use schism_run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
+use schism_search::tally::InconclusiveCause;
 use schism_trace::Role;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,7 @@ pub(crate) enum FailureReason {
     /// No client operation was acknowledged.
     Unserved,
     /// No check failed, but the run did not test enough.
-    Inconclusive(Responsibility),
+    Inconclusive(InconclusiveCause),
     /// A node responded differently when its events were replayed.
     Nondeterministic,
     /// A process did not respond to an event within the timeout.
@@ -88,29 +89,17 @@ impl FailureReason {
     }
 }
 
-/// The side that caused an inconclusive run. If a run has several reasons, the greatest applies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Responsibility {
-    /// The seed's faults or workload missed the situation that the scenario tests, or a checker gave up.
-    Grader,
-    /// One run cannot tell. Few operations are acknowledged if the program is slow to recover, but also if the faults
-    /// happen to leave it no time.
-    Unknown,
-    /// The program lacks something that the scenario needs under every seed.
-    Program,
-}
-
-impl Responsibility {
-    fn from_requirement(requirement: UnmetRequirement) -> Responsibility {
-        use UnmetRequirement::*;
-        match requirement {
-            // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
-            SecondLeader | Coverage(_) | FaultExercised | RequiredLeader => Responsibility::Grader,
-            CheckerBudget => Responsibility::Grader,
-            // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
-            RoleReported | FaultEffective | Determinism => Responsibility::Program,
-            _ => Responsibility::Unknown,
-        }
+/// Returns why a run misses `requirement`. Unlike a sweep, the grader attributes a checker that gives up to chance, since
+/// that must not cost points.
+fn find_inconclusive_cause(requirement: UnmetRequirement) -> InconclusiveCause {
+    use UnmetRequirement::*;
+    match requirement {
+        // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
+        SecondLeader | Coverage(_) | FaultExercised | RequiredLeader | CheckerBudget => InconclusiveCause::Chance,
+        // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
+        RoleReported | FaultEffective | Determinism => InconclusiveCause::System,
+        // Few operations are acknowledged if the program is slow to recover, but also if the faults leave it no time.
+        _ => InconclusiveCause::Unknown,
     }
 }
 
@@ -305,14 +294,14 @@ fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
         ));
     }
 
-    // Select the first of the reasons with the greatest responsibility.
+    // Select the first of the reasons with the greatest cause.
     let reason = run
         .reasons
         .iter()
-        .min_by_key(|reason| std::cmp::Reverse(Responsibility::from_requirement(reason.requirement)))?;
-    let responsibility = Responsibility::from_requirement(reason.requirement);
+        .min_by_key(|reason| std::cmp::Reverse(find_inconclusive_cause(reason.requirement)))?;
+    let cause = find_inconclusive_cause(reason.requirement);
     Some(Diagnosis::new(
-        FailureReason::Inconclusive(responsibility),
+        FailureReason::Inconclusive(cause),
         reason.message.clone(),
     ))
 }

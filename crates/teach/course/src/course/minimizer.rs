@@ -107,7 +107,7 @@ fn reduce(runner: &TrialRunner, diagnosed: &mut DiagnosedRun, budget_ms: u64) ->
 
     // Run the minimized recording again, to diagnose it.
     let is_needed = || true;
-    let (run, diagnosis) = runner.run(&shrunk.recording.spec, &is_needed).ok()?;
+    let (run, diagnosis) = runner.execute(&shrunk.recording.spec, &is_needed).ok()?;
     let diagnosis = diagnosis.filter(|diagnosis| diagnosis.has_same_cause(original))?;
 
     let reduction = Reduction {
@@ -160,7 +160,7 @@ impl ShrinkOracle for SameCauseOracle<'_> {
         }
 
         let is_needed = || true;
-        let (run, diagnosis) = match self.runner.run(candidate, &is_needed) {
+        let (run, diagnosis) = match self.runner.execute(candidate, &is_needed) {
             Ok(diagnosed) => diagnosed,
             Err(error) => {
                 if Diagnosis::from_timeout(&error).is_some() {

@@ -3,7 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "the grader supervises its runs in real time")]
 
 use super::SEED_BITS;
-use super::diagnosis::{Diagnosis, FailureReason, Responsibility};
+use super::diagnosis::{Diagnosis, FailureReason};
 use super::limits::Limits;
 use super::varied_settings::VariedSettings;
 use schism_checks::history::History;
@@ -13,13 +13,10 @@ use schism_node_protocol::{EventJournal, NodeService};
 use schism_report::html::render_html_report;
 use schism_run::{CompletedRun, RunError, RunHooks, RunOptions, System, execute_target_with_hooks, generate};
 use schism_scenario::{RunSpec, Scenario};
-use schism_sim::host::lock;
+use schism_search::tally::{Assessment, SearchKind, SeedTally, TallyRule};
+use schism_search::{CaseSource, Search, SearchControl};
 use schism_sim::sim::SimProgress;
-use schism_trace::rng;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The maximum size of an HTML report, in bytes. The program controls the size through its messages.
@@ -47,15 +44,8 @@ pub(crate) struct SeedSetResult {
     pub failed: Option<FailedRun>,
 }
 
-/// The result of one seed and its replacements.
-struct SeedResult {
-    /// The number of replacements.
-    redrawn: u64,
-    failed: Option<FailedRun>,
-}
-
 /// The diagnosis of a seed that did not pass.
-pub(super) struct DiagnosedRun {
+pub(crate) struct DiagnosedRun {
     pub diagnosis: Diagnosis,
     /// The run, unless it timed out.
     pub run: Option<CompletedRun>,
@@ -83,14 +73,22 @@ pub(crate) struct TrialRunner<'a> {
     pub on_run: &'a (dyn Fn() + Sync),
 }
 
-/// Returns the number of inconclusive runs with this responsibility at which a seed fails.
-///
-/// If the faults miss under three seeds in ten, a correct program reaches the first limit once in 170,000 seeds.
-fn max_inconclusive_runs(responsibility: Responsibility) -> u32 {
-    match responsibility {
-        Responsibility::Grader => 10,
-        Responsibility::Unknown => 3,
-        Responsibility::Program => 1,
+impl CaseSource for TrialRunner<'_> {
+    /// `None` for a run that has passed.
+    type Run = Option<DiagnosedRun>;
+
+    fn run(&self, seed: u64, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<Option<DiagnosedRun>, RunError> {
+        self.diagnose(seed, is_needed)
+    }
+
+    fn assess<'a>(&self, run: &'a Option<DiagnosedRun>) -> Assessment<'a> {
+        let Some(DiagnosedRun { diagnosis, .. }) = run else {
+            return Assessment::Passed;
+        };
+        match diagnosis.reason {
+            FailureReason::Inconclusive(cause) => Assessment::Inconclusive(cause, diagnosis.message.clone()),
+            _ => Assessment::Failed(diagnosis.message.clone()),
+        }
     }
 }
 
@@ -101,84 +99,49 @@ impl TrialRunner<'_> {
     /// # Errors
     /// Returns an error if the scenario cannot be run.
     pub(crate) fn run_seeds(&self, seeds: &[u64]) -> Result<SeedSetResult, RunError> {
-        let mut set = SeedSetResult::default();
-        for result in self.run_in_parallel(seeds).into_values() {
-            let result = result?;
-            set.run += 1;
-            set.redrawn += result.redrawn;
-            set.failed = result.failed;
-            if set.failed.is_some() {
-                break;
+        let mut tally = SeedTally::new(TallyRule::new(SearchKind::Trial {
+            seeds: seeds.len() as u64,
+            seed_bits: SEED_BITS,
+        }));
+
+        let mut failed = Ok(None);
+        let mut replacements = 0;
+        Search::new(self, self.jobs).run(seeds.iter().copied(), &mut tally, |_, case| match case.result {
+            Ok(None) => {
+                replacements = 0;
+                SearchControl::Continue
             }
-        }
-        Ok(set)
-    }
-
-    /// Returns the results by index in `seeds`. Those after the first failure are missing or were cancelled.
-    fn run_in_parallel(&self, seeds: &[u64]) -> BTreeMap<usize, Result<SeedResult, RunError>> {
-        let next = AtomicUsize::new(0);
-        let first_failed = AtomicUsize::new(usize::MAX);
-        let results = Mutex::new(BTreeMap::new());
-
-        let work = || {
-            loop {
-                let index = next.fetch_add(1, Ordering::Relaxed);
-                let is_needed = || index < first_failed.load(Ordering::Relaxed);
-                if index >= seeds.len() || !is_needed() {
-                    return;
-                }
-
-                let result = self.run_until_conclusive(seeds[index], &is_needed);
-                let has_passed = result.as_ref().is_ok_and(|result| result.failed.is_none());
-                if !has_passed {
-                    first_failed.fetch_min(index, Ordering::Relaxed);
-                }
-                lock(&results).insert(index, result);
+            Ok(Some(_)) if case.report.replaced_by.is_some() => {
+                replacements += 1;
+                SearchControl::Continue
             }
-        };
-
-        std::thread::scope(|scope| {
-            for _ in 0..self.jobs.min(seeds.len()) {
-                scope.spawn(work);
+            Ok(Some(diagnosed)) => {
+                failed = Ok(Some(self.failed_run(case.report.seed, diagnosed, replacements)));
+                SearchControl::Stop
+            }
+            Err(error) => {
+                failed = Err(error);
+                SearchControl::Stop
             }
         });
-        results.into_inner().expect("the scope passes on any panic")
+
+        let failed = failed?;
+        assert!(failed.is_some() || tally.has_enough_conclusive());
+        Ok(SeedSetResult {
+            run: tally.requested_seeds() as usize,
+            redrawn: tally.replaced,
+            failed,
+        })
     }
 
-    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive. Inconclusive runs are counted by
-    /// who is responsible, and the one that reaches the limit of its count is a failure.
-    fn run_until_conclusive(&self, first_seed: u64, is_needed: &dyn Fn() -> bool) -> Result<SeedResult, RunError> {
-        let mut seed = first_seed;
-        let mut redrawn = 0;
-        let mut inconclusive_runs = BTreeMap::new();
-        loop {
-            let Some(DiagnosedRun { mut diagnosis, run }) = self.diagnose(seed, is_needed)? else {
-                // A run without a diagnosis has passed.
-                return Ok(SeedResult { redrawn, failed: None });
-            };
-
-            let FailureReason::Inconclusive(responsibility) = diagnosis.reason else {
-                let failed = Some(self.failed_run(seed, diagnosis, run));
-                return Ok(SeedResult { redrawn, failed });
-            };
-
-            let count = inconclusive_runs.entry(responsibility).or_insert(0);
-            *count += 1;
-            if *count >= max_inconclusive_runs(responsibility) {
-                if redrawn > 0 {
-                    diagnosis.message += &format!("; the {redrawn} seeds tried before this one were inconclusive too");
-                }
-                let failed = Some(self.failed_run(seed, diagnosis, run));
-                return Ok(SeedResult { redrawn, failed });
-            }
-
-            redrawn += 1;
-            seed = rng::hash(first_seed, &[redrawn]) >> (u64::BITS - SEED_BITS);
+    /// Describes the failure of a seed that comes after so many `replacements`. Only one that concerns the algorithm can
+    /// have a report.
+    fn failed_run(&self, seed: u64, diagnosed: DiagnosedRun, replacements: u64) -> FailedRun {
+        let DiagnosedRun { mut diagnosis, run } = diagnosed;
+        if replacements > 0 && matches!(diagnosis.reason, FailureReason::Inconclusive(_)) {
+            diagnosis.message += &format!("; the {replacements} seeds tried before this one were inconclusive too");
         }
-    }
 
-    /// Describes a failure. Only one that concerns the algorithm can have a report.
-    fn failed_run(&self, seed: u64, diagnosis: Diagnosis, run: Option<CompletedRun>) -> FailedRun {
         let html = match run {
             Some(run) if diagnosis.reason.concerns_algorithm() => self.render_report(&run),
             _ => None,
@@ -191,7 +154,7 @@ impl TrialRunner<'_> {
         let mut spec = generate(self.scenario.clone(), self.system, seed)?;
         self.vary.apply(&mut spec);
 
-        match self.run(&spec, is_needed) {
+        match self.execute(&spec, is_needed) {
             Ok((run, diagnosis)) => Ok(diagnosis.map(|diagnosis| DiagnosedRun {
                 diagnosis,
                 run: Some(run),
@@ -205,7 +168,7 @@ impl TrialRunner<'_> {
 
     /// Runs `spec` until it ends, breaks a Raft rule, exceeds a limit or is no longer needed. Returns the run, with a
     /// diagnosis unless it has passed.
-    pub(super) fn run(
+    pub(super) fn execute(
         &self,
         spec: &RunSpec,
         is_needed: &dyn Fn() -> bool,

@@ -8,8 +8,8 @@ use schism_report::html_page::{escape_html, render_partitions};
 use schism_report::terminal_style::Highlight;
 use schism_report::text::TextBuilder;
 use schism_report::text_table::{Column, TextCell, format_rows};
-use schism_run::CompletedRun;
-use serde::Serialize;
+use schism_run::{CompletedRun, RunOutcome};
+use serde::{Deserialize, Serialize};
 
 const SPLIT_BRAIN: &str = "split-brain";
 
@@ -26,7 +26,7 @@ pub(crate) struct PartitionRow {
     seed: u64,
     /// The groups of nodes, in which `n1` stands for the leader.
     groups: Vec<Vec<String>>,
-    cells: Vec<PartitionCell>,
+    pub cells: Vec<PartitionCell>,
 }
 
 /// The result of one system under one partition.
@@ -43,35 +43,31 @@ pub(crate) struct PartitionCell {
     replay: String,
 }
 
+/// The parts of a [`PartitionCell`] that need the trace and the history of its run.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct PartitionActivity {
+    serves: Vec<Vec<bool>>,
+    leads: Vec<Vec<bool>>,
+}
+
 impl PartitionRow {
-    /// Creates a row from the groups of positions.
-    pub(crate) fn new(seed: u64, groups: &[Vec<usize>], cells: Vec<PartitionCell>) -> PartitionRow {
+    /// Creates a row from the groups of positions. It has no cells yet.
+    pub(crate) fn new(seed: u64, groups: &[Vec<usize>]) -> PartitionRow {
         let names = |group: &Vec<usize>| group.iter().map(|position| format!("n{}", position + 1)).collect();
         PartitionRow {
             seed,
             groups: groups.iter().map(names).collect(),
-            cells,
+            cells: Vec::new(),
         }
     }
 }
 
-impl PartitionCell {
+impl PartitionActivity {
     /// Summarizes a run that has at most one fault, a partition, and one client at each site.
-    pub(crate) fn new(run: &CompletedRun, replay: String) -> PartitionCell {
-        let outcome = &run.outcome;
-        let problem = match outcome.violations.first() {
-            _ if outcome.violates(CheckName::SplitBrain) => SPLIT_BRAIN,
-            Some(violation) => violation.check.name(),
-            None if outcome.verdict == Verdict::Pass => "",
-            None => outcome.verdict.name(),
-        };
-
-        PartitionCell {
-            system: outcome.system.clone(),
+    pub(crate) fn new(run: &CompletedRun) -> PartitionActivity {
+        PartitionActivity {
             serves: Self::mark_sites_by_group(run, &Self::served_sites(run)),
             leads: Self::mark_sites_by_group(run, &Self::leading_sites(run)),
-            problem,
-            replay,
         }
     }
 
@@ -122,6 +118,25 @@ impl PartitionCell {
             .iter()
             .map(|group| group.iter().map(is_marked).collect())
             .collect()
+    }
+}
+
+impl PartitionCell {
+    pub(crate) fn new(outcome: &RunOutcome, activity: PartitionActivity, replay: String) -> PartitionCell {
+        let problem = match outcome.violations.first() {
+            _ if outcome.violates(CheckName::SplitBrain) => SPLIT_BRAIN,
+            Some(violation) => violation.check.name(),
+            None if outcome.verdict == Verdict::Pass => "",
+            None => outcome.verdict.name(),
+        };
+
+        PartitionCell {
+            system: outcome.system.clone(),
+            serves: activity.serves,
+            leads: activity.leads,
+            problem,
+            replay,
+        }
     }
 
     fn to_text(&self) -> TextCell {

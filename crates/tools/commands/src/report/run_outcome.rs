@@ -13,7 +13,7 @@ use schism_report::text::TextBuilder;
 use schism_report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_run::cluster_state::reports_roles;
 use schism_run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, ServerMessages, WriteOutage};
-use schism_search::sweep::group_by_reason;
+use schism_search::tally::group_by_reason;
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
 use std::fmt::Display;

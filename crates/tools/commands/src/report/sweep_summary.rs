@@ -9,7 +9,7 @@ use schism_checks::history::text_escaping::escape_control_chars;
 use schism_report::terminal_style::{Highlight, pluralize};
 use schism_report::text::{TextBuilder, simulator_suffix};
 use schism_scenario::SystemProfile;
-use schism_search::sweep::{SeedClass, SeedTally, describe_uncovered};
+use schism_search::tally::{SeedClass, SeedTally, describe_uncovered};
 
 /// The column at which the values of the summary start.
 const VALUE_COLUMN: usize = 15;

@@ -10,7 +10,7 @@ use schism_faults::enumeration::ScheduleBound;
 use schism_run::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
-use schism_search::sweep::REPLACEMENT_OFFSET;
+use schism_search::tally::REPLACEMENT_OFFSET;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
 use schism_trace::rng::seed_range::{SeedRange, SeedShard};

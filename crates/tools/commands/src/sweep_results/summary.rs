@@ -6,8 +6,8 @@ use schism_checks::{CheckName, Verdict};
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::FaultKindId;
 use schism_report::coverage_counts::CoverageCounts;
-use schism_run::{ErrorClass, PropertyStatus, RunCounters, RunError, RunOutcome};
-use schism_search::sweep::{SeedReport, SeedTally, TallyRule};
+use schism_run::{ErrorClass, PropertyStatus, RunCounters, RunOutcome};
+use schism_search::tally::{SearchKind, SeedTally, TallyRule};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::time::DurationExt;
 use serde::Serialize;
@@ -188,7 +188,8 @@ impl SweepSummary {
             numbers: BTreeSet::new(),
         });
         let tally = SeedTally::new(TallyRule {
-            is_generated: header.is_generated,
+            kind: SearchKind::of_scenario(header.is_generated),
+            aborts_are_violations: false,
             expects_violation: expect == ExpectedVerdict::Violation,
             tolerate: header.tolerate,
             known_failures: header.known_failures,
@@ -206,8 +207,8 @@ impl SweepSummary {
         }
     }
 
-    /// Adds the outcome of one seed to the totals, and returns the report on it.
-    pub(crate) fn add(&mut self, outcome: &RunOutcome) -> SeedReport {
+    /// Adds the outcome of one seed to the totals other than the tally.
+    pub(crate) fn add(&mut self, outcome: &RunOutcome) {
         self.add_verdicts(outcome);
         self.add_coverage(outcome);
 
@@ -224,8 +225,6 @@ impl SweepSummary {
         self.tick_ms = outcome.tick_ms;
         self.nodes = outcome.nodes;
         self.hosts = outcome.hosts;
-
-        self.tally.add_outcome(outcome)
     }
 
     fn add_verdicts(&mut self, outcome: &RunOutcome) {
@@ -274,15 +273,14 @@ impl SweepSummary {
         self.fault_kind_sets.insert(outcome.fault_kinds.clone());
     }
 
-    /// Adds a seed that was aborted without an outcome, and returns the report on it.
-    pub(crate) fn add_aborted(&mut self, AbortedSeed { seed, cause, reason }: &AbortedSeed) -> SeedReport {
-        match cause {
+    /// Adds a seed that was aborted without an outcome to the totals other than the tally.
+    pub(crate) fn add_aborted(&mut self, aborted: &AbortedSeed) {
+        match aborted.cause {
             ErrorClass::Panicked | ErrorClass::Internal => self.panics += 1,
             ErrorClass::Crashed => self.worker_crashes += 1,
             ErrorClass::TimedOut => self.hangs += 1,
             _ => {}
         }
-        self.tally.add_error(*seed, &RunError::new(*cause, reason))
     }
 
     /// Records that the seeds added so far ran before the sweep was resumed. These seeds are excluded from the
@@ -321,7 +319,7 @@ impl SweepSummary {
     /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that
     /// did not run.
     pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
-        self.not_run = missing.saturating_add(self.tally.pending.len() as u64);
+        self.not_run = missing.saturating_add(self.tally.pending_seeds().len() as u64);
         self.differing.sort_unstable();
 
         self.simulated_s = self.simulated.decimal_secs();
@@ -369,13 +367,21 @@ mod tests {
     use schism_checks::Violation;
     use schism_report::terminal_style::TerminalStyle;
     use schism_report::text::TextBuilder;
+    use schism_run::RunError;
+    use schism_search::tally::Assessment;
 
-    fn aborted(cause: ErrorClass) -> AbortedSeed {
-        AbortedSeed {
+    fn add(summary: &mut SweepSummary, outcome: &RunOutcome) {
+        summary.tally.add_run(outcome.seed, Assessment::Checked(outcome));
+        summary.add(outcome);
+    }
+
+    fn add_aborted(summary: &mut SweepSummary, cause: ErrorClass) {
+        summary.tally.add_error(0, &RunError::new(cause, ""));
+        summary.add_aborted(&AbortedSeed {
             seed: 0,
             cause,
             reason: String::new(),
-        }
+        });
     }
 
     /// Returns an outcome that has the verdict "pass", but lists a liveness violation.
@@ -397,14 +403,14 @@ mod tests {
         let failing = split_brain_outcome();
         let passing = pass_with_liveness_violation();
         for _ in 0..3 {
-            summary.add(&failing);
+            add(&mut summary, &failing);
         }
-        summary.add(&passing);
+        add(&mut summary, &passing);
 
         // There are four harness errors: three more seeds are aborted, and one is not deterministic.
-        summary.add_aborted(&aborted(ErrorClass::Panicked));
-        summary.add_aborted(&aborted(ErrorClass::TimedOut));
-        summary.add_aborted(&aborted(ErrorClass::Crashed));
+        add_aborted(&mut summary, ErrorClass::Panicked);
+        add_aborted(&mut summary, ErrorClass::TimedOut);
+        add_aborted(&mut summary, ErrorClass::Crashed);
         summary.differing.push(1);
 
         let wall_time = Duration::from_secs(2);
@@ -442,7 +448,7 @@ mod tests {
         outcome.properties.0.insert(CheckName::Liveness, status);
         for seed in [5, 3, 8] {
             outcome.seed = seed;
-            summary.add(&outcome);
+            add(&mut summary, &outcome);
         }
 
         let text = TextBuilder::build(TerminalStyle::PLAIN, |text| summary.write_text(text));
@@ -454,10 +460,10 @@ mod tests {
         let mut summary = SweepSummary::new(&test_header(0, 3), ExpectedVerdict::Pass);
         let outcome = test_fixtures::passing_outcome(3);
 
-        summary.add(&outcome);
-        summary.add_aborted(&aborted(ErrorClass::TimedOut));
+        add(&mut summary, &outcome);
+        add_aborted(&mut summary, ErrorClass::TimedOut);
         summary.mark_resumed();
-        summary.add(&outcome);
+        add(&mut summary, &outcome);
         summary.finish(Duration::from_secs(1), 0);
 
         assert_eq!(summary.tally.seeds, 3);

@@ -16,16 +16,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// This counts polls instead of measuring time, so that it does not mistake a suspended machine for a hang.
 ///
 /// # Errors
-/// Returns an error if that number has stayed the same for `limit`, or if the sender is dropped.
+/// Returns an error if that number has stayed the same for `limit`, if `is_needed` returns `false`, or if the sender
+/// is dropped.
 pub fn wait<T>(
     receiver: &Receiver<T>,
     limit: Duration,
+    is_needed: &dyn Fn() -> bool,
     mut progress: impl FnMut() -> Option<u64>,
 ) -> Result<T, RecvTimeoutError> {
     let mut last = progress();
     let mut stalled = Duration::ZERO;
 
-    while stalled < limit {
+    while stalled < limit && is_needed() {
         match receiver.recv_timeout(POLL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
             result => return result,
@@ -64,7 +66,7 @@ mod tests {
     fn wait_for_slow_run(progress: fn(u64) -> Option<u64>) -> Result<(), RecvTimeoutError> {
         let (sender, receiver) = channel();
         let mut polls = 0;
-        wait(&receiver, 2 * POLL_INTERVAL, || {
+        wait(&receiver, 2 * POLL_INTERVAL, &|| true, || {
             polls += 1;
             if polls > 4 {
                 sender.send(()).unwrap();

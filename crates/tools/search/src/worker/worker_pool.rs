@@ -35,11 +35,16 @@ impl WorkerPool {
         }
     }
 
-    /// Sends a request to an idle or new worker and returns the reply.
+    /// Sends a request to an idle or new worker and returns the reply. Kills the worker if `is_needed` returns `false`
+    /// before that.
     ///
     /// # Errors
     /// Returns an error if the worker cannot be started, exits, times out, or sends an invalid reply.
-    pub fn call<T: DeserializeOwned>(&self, request: &impl Serialize) -> Result<T, WorkerError> {
+    pub fn call<T: DeserializeOwned>(
+        &self,
+        request: &impl Serialize,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<T, WorkerError> {
         let idle = lock(&self.idle).pop();
         let (mut worker, served) = match idle {
             Some(idle) => idle,
@@ -47,7 +52,7 @@ impl WorkerPool {
         };
 
         worker.send(request);
-        let reply = worker.receive(self.timeout)?;
+        let reply = worker.receive_while(self.timeout, is_needed)?;
 
         if served + 1 < self.max_requests {
             lock(&self.idle).push((worker, served + 1));
@@ -62,10 +67,14 @@ impl WorkerPool {
     ///
     /// # Errors
     /// Returns an error if [`WorkerPool::call`] would.
-    pub fn call_in_new_worker<T: DeserializeOwned>(&self, request: &impl Serialize) -> Result<T, WorkerError> {
+    pub fn call_in_new_worker<T: DeserializeOwned>(
+        &self,
+        request: &impl Serialize,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<T, WorkerError> {
         let mut worker = (self.spawn)()?;
         worker.send(request);
-        worker.receive(self.timeout)
+        worker.receive_while(self.timeout, is_needed)
     }
 }
 
@@ -91,7 +100,7 @@ mod tests {
     #[test]
     fn requests_share_a_process_up_to_the_limit() {
         let workers = pool("echo \"[$setup,$seed,$n]\"", 2);
-        let replies: Vec<[u64; 3]> = (5..9).map(|seed| workers.call(&seed).unwrap()).collect();
+        let replies: Vec<[u64; 3]> = (5..9).map(|seed| workers.call(&seed, &|| true).unwrap()).collect();
         assert_eq!(replies, [[42, 5, 1], [42, 6, 2], [42, 7, 1], [42, 8, 2]]);
     }
 
@@ -101,13 +110,13 @@ mod tests {
             "[ $seed = 1 ] && { echo out of luck >&2; echo '  7: main' >&2; kill -ABRT $$; }; echo $seed",
             100,
         );
-        assert_eq!(workers.call(&0).ok(), Some(0));
+        assert_eq!(workers.call(&0, &|| true).ok(), Some(0));
 
-        let reason = workers.call::<u64>(&1).unwrap_err().to_string();
+        let reason = workers.call::<u64>(&1, &|| true).unwrap_err().to_string();
         assert!(reason.contains("SIGABRT"), "{reason}");
         assert!(reason.ends_with(": out of luck"), "{reason}");
 
-        assert_eq!(workers.call(&2).ok(), Some(2));
+        assert_eq!(workers.call(&2, &|| true).ok(), Some(2));
     }
 
     #[test]
@@ -117,10 +126,17 @@ mod tests {
             timeout: Duration::from_millis(300),
             ..with_long_timeout
         };
-        assert!(matches!(workers.call::<u64>(&1), Err(WorkerError::TimedOut)));
+        assert!(matches!(workers.call::<u64>(&1, &|| true), Err(WorkerError::TimedOut)));
 
         // On a busy machine a new worker may be slow to start.
-        assert!((0..50).any(|_| workers.call(&2).ok() == Some(2)));
+        assert!((0..50).any(|_| workers.call(&2, &|| true).ok() == Some(2)));
+    }
+
+    #[test]
+    fn cancelled_request_does_not_wait_for_its_worker() {
+        let workers = pool("exec sleep 3600", 100);
+        let reply = workers.call::<u64>(&1, &|| false);
+        assert!(matches!(reply, Err(WorkerError::Cancelled)));
     }
 
     #[test]
@@ -131,7 +147,7 @@ mod tests {
             Duration::MAX,
         );
 
-        let Err(WorkerError::Spawn(reason)) = workers.call::<u64>(&0) else {
+        let Err(WorkerError::Spawn(reason)) = workers.call::<u64>(&0, &|| true) else {
             panic!("the worker should not start");
         };
         assert!(reason.to_string().contains("No such file"), "{reason}");

@@ -7,6 +7,9 @@ use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+/// The number of names that [`describe_uncovered`] lists.
+const MAX_UNCOVERED_SHOWN: usize = 6;
+
 /// The checks that have had no evidence, and the kinds of fault that have not been exercised, in any run so far.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Untested {
@@ -85,6 +88,20 @@ impl Untested {
     pub fn describe_faults(&self) -> Vec<String> {
         group_by_reason(self.faults.untested())
     }
+}
+
+/// Lists the first few of the things that no seed has covered, and counts the rest. Returns an empty string for none.
+pub fn describe_uncovered(names: &[String]) -> String {
+    if names.is_empty() {
+        return String::new();
+    }
+
+    let (shown, rest) = names.split_at(names.len().min(MAX_UNCOVERED_SHOWN));
+    let mut text = format!("not covered: {}", shown.join(", "));
+    if !rest.is_empty() {
+        text += &format!(" and {} more", rest.len());
+    }
+    text
 }
 
 /// Formats pairs of a name and a reason as one line for each reason, such as `bridge, flapping: nothing was sent`.

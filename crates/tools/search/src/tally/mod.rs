@@ -1,29 +1,32 @@
 //! The rule that turns the results of many seeds into one verdict.
 //!
 //! 1. One unexpected result is a violation, except for known failures, and unavailability that the scenario tolerates.
-//! 2. If the scenario generates its faults, a seed that is inconclusive by chance is counted, and replaced once by the
-//!    seed that is [`REPLACEMENT_OFFSET`] higher. This may apply to up to [`CHANCE_PERCENT`] of the seeds.
-//! 3. Other inconclusive seeds are allowed only as far as the scenario tolerates them.
+//! 2. An inconclusive seed may be replaced, depending on its cause. It counts nevertheless.
+//! 3. Only a share of the seeds may be inconclusive, and enough must be conclusive. The [`SearchKind`] has the values for
+//!    this rule and the previous one, and a scenario can tolerate more.
 //! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
 //! 5. A seed without a verdict prevents a pass, but does not hide the violation of another seed.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
 //! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
 
-use super::seed_report::{SeedClass, SeedReport};
-use super::untested::Untested;
+mod assessment;
+mod inconclusive;
+mod seed_report;
+mod untested;
+
+pub use assessment::Assessment;
+pub use inconclusive::{InconclusiveCause, REPLACEMENT_OFFSET, SearchKind};
+pub use seed_report::{SeedClass, SeedReport};
+pub use untested::{Untested, describe_uncovered, group_by_reason};
+
+use assessment::summarize_reasons;
 use schism_checks::{CheckName, Verdict};
-use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome, UnmetRequirement};
+use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome};
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
 use schism_scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use serde::Serialize;
-use std::collections::BTreeSet;
-
-/// The percentage of the seeds that may be inconclusive by chance. Correct systems typically have about 1 %.
-const CHANCE_PERCENT: u64 = 5;
-
-/// The distance, modulo 2^64, from a seed to its replacement. No sweep is this long, so no shard runs another's seed.
-pub const REPLACEMENT_OFFSET: u64 = 1_000_000_000_000_000_000;
+use std::collections::BTreeMap;
 
 /// The number of seeds after which a search gives up if the system has started in none of them.
 const MAX_FAILED_STARTS: u64 = 3;
@@ -34,9 +37,12 @@ const MAX_SEEDS_AT_LIMIT: u64 = 20;
 /// The parameters of the rule.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct TallyRule {
-    /// Whether each seed generates its own faults.
+    /// The origin of the cases.
     #[serde(skip)]
-    pub is_generated: bool,
+    pub kind: SearchKind,
+    /// Whether a run that panics, crashes or hangs is a failure of the system, as in a test, and not one of the harness.
+    #[serde(skip)]
+    pub aborts_are_violations: bool,
     /// Whether every seed should have a violation.
     #[serde(skip)]
     pub expects_violation: bool,
@@ -51,6 +57,14 @@ pub struct TallyRule {
 }
 
 impl TallyRule {
+    /// Creates the rule for a system without known failures or limitations.
+    pub fn new(kind: SearchKind) -> TallyRule {
+        TallyRule {
+            kind,
+            ..TallyRule::default()
+        }
+    }
+
     /// Returns the known failure that has `symptom`, if there is one.
     pub fn find_known(&self, symptom: &str) -> Option<&KnownFailure> {
         self.known_failures.iter().find(|known| known.matches(symptom))
@@ -70,10 +84,34 @@ impl TallyRule {
     }
 
     fn inconclusive_percent(&self) -> u64 {
-        self.tolerate
-            .as_ref()
-            .map_or(0, |tolerance| tolerance.inconclusive_percent)
+        let tolerated = self.tolerate.as_ref().map(|tolerance| tolerance.inconclusive_percent);
+        tolerated.unwrap_or(0).max(self.kind.limits().any_percent)
     }
+
+    /// Returns `true` if seeds that are inconclusive by chance have their own share.
+    fn allows_chance(&self) -> bool {
+        self.kind.limits().chance_percent > 0
+    }
+
+    /// Returns the measurements, if the faults of each seed are generated from them.
+    fn adaptive_profile(&self) -> Option<&SystemProfile> {
+        match self.kind {
+            SearchKind::GeneratedFaults => self.profile.as_ref(),
+            _ => None,
+        }
+    }
+}
+
+/// The reason why a seed must run although it was not requested.
+#[derive(Debug, Clone, PartialEq)]
+enum PendingSeed {
+    /// It has failed as a measurement.
+    Measurement,
+    /// It replaces `requested`, whose runs so far have been inconclusive because of `causes`.
+    Replacement {
+        requested: u64,
+        causes: Vec<InconclusiveCause>,
+    },
 }
 
 /// The counts of seeds from which the verdict follows. Field names are those of a `sweep` in the JSON output.
@@ -96,12 +134,11 @@ pub struct SeedTally {
     pub untested: Untested,
     /// The promised property that no seed has exercised yet, if any.
     pub unexercised: Option<CheckName>,
-    /// The replacements and failed measurements that have not run yet.
-    #[serde(skip)]
-    pub pending: BTreeSet<u64>,
     /// The settings of an adaptive scenario that the seeds have had.
     #[serde(skip)]
     pub settings: SettingCoverage,
+    #[serde(skip)]
+    pending: BTreeMap<u64, PendingSeed>,
     #[serde(skip)]
     not_by_chance: u64,
     #[serde(skip)]
@@ -110,92 +147,121 @@ pub struct SeedTally {
     unexpected: u64,
 }
 
-/// Returns `true` if a run can miss `requirement` only because of the faults and the workload that it generated. If the
-/// system or the scenario is the cause instead, too many seeds miss it.
-fn is_chance(requirement: UnmetRequirement) -> bool {
-    use UnmetRequirement::*;
-    match requirement {
-        // Replacing the runs that exceed a budget would discard the most complex ones, which are likeliest to fail.
-        CheckerBudget | Evidence(CheckName::ConnectedMajority) => false,
-        Determinism | Reproduction | RoleReported | WitnessSupported => false,
-        SecondLeader | RequiredLeader | Coverage(_) | FaultExercised | FaultEffective => true,
-        Acknowledgements | LeaderReached | Evidence(_) => true,
+impl AsMut<SeedTally> for SeedTally {
+    fn as_mut(&mut self) -> &mut SeedTally {
+        self
     }
 }
 
 impl SeedTally {
     /// Creates an empty tally.
     pub fn new(rule: TallyRule) -> SeedTally {
-        let search = if rule.is_generated { rule.profile.as_ref() } else { None };
+        let profile = rule.adaptive_profile();
+        let measurements = rule.failed_measurements().iter();
         SeedTally {
-            unexercised: search.and_then(SystemProfile::property_of_long_outages),
-            settings: search.map(SettingCoverage::new).unwrap_or_default(),
-            pending: rule.failed_measurements().iter().copied().collect(),
+            unexercised: profile.and_then(SystemProfile::property_of_long_outages),
+            settings: profile.map(SettingCoverage::new).unwrap_or_default(),
+            pending: measurements.map(|seed| (*seed, PendingSeed::Measurement)).collect(),
             rule,
             ..SeedTally::default()
         }
     }
 
+    /// Returns the replacements and failed measurements that have not run yet.
+    pub fn pending_seeds(&self) -> Vec<u64> {
+        self.pending.keys().copied().collect()
+    }
+
     /// Adds a run that has completed. A replacement must be added after the seed that it replaces.
-    pub fn add_outcome(&mut self, outcome: &RunOutcome) -> SeedReport {
+    pub fn add_run(&mut self, seed: u64, assessment: Assessment<'_>) -> SeedReport {
+        match assessment {
+            Assessment::Checked(outcome) => self.add_outcome(seed, outcome),
+            Assessment::Passed => self.add_report(seed, SeedClass::Expected, String::new()),
+            Assessment::Failed(reason) => self.add_report(seed, SeedClass::Unexpected, reason),
+            Assessment::Inconclusive(cause, reason) => self.add_inconclusive(seed, cause, &reason),
+        }
+    }
+
+    fn add_outcome(&mut self, seed: u64, outcome: &RunOutcome) -> SeedReport {
         self.untested.add(outcome);
 
         let failed = FailedCheck::from_violations(&outcome.violations);
-        self.add(
-            outcome.seed,
-            &outcome.properties,
-            &failed,
-            &outcome.inconclusive_reasons(),
-        )
+        self.add_checked(seed, &outcome.properties, &failed, &outcome.inconclusive_reasons())
     }
 
     /// Adds a run that the system under test has kept from completing.
-    pub fn add_failure(&mut self, seed: u64, failure: FailedCheck) -> SeedReport {
-        self.add(seed, &PropertyTable::default(), &[failure], &[])
+    fn add_failure(&mut self, seed: u64, failure: FailedCheck) -> SeedReport {
+        self.add_checked(seed, &PropertyTable::default(), &[failure], &[])
     }
 
     /// Adds a run in which the checks `failed` failed, or that is inconclusive for `reasons`, or that passed if both
     /// are empty.
-    fn add(
+    fn add_checked(
         &mut self,
         seed: u64,
         properties: &PropertyTable,
         failed: &[FailedCheck],
         reasons: &[InconclusiveReason],
     ) -> SeedReport {
-        let (class, reason) = self.classify(failed, reasons);
-        self.count(class);
         self.add_coverage(seed, properties);
-        let replaced_by = self.schedule_replacement(seed, class);
 
-        let checks = failed.iter().map(|failure| failure.check).collect();
-        let explanation = failed
-            .first()
-            .map(|failure| failure.explanation.clone())
-            .unwrap_or_default();
-        let symptoms = failed.iter().flat_map(|failure| failure.symptoms.clone()).collect();
-        SeedReport {
-            seed,
-            class,
-            reason,
-            checks,
-            symptoms,
-            explanation,
-            replaced_by,
+        if let Some(most_specific) = failed.first() {
+            let (class, reason) = self.classify_violation(failed);
+            SeedReport {
+                checks: failed.iter().map(|failure| failure.check).collect(),
+                symptoms: failed.iter().flat_map(|failure| failure.symptoms.clone()).collect(),
+                explanation: most_specific.explanation.clone(),
+                ..self.add_report(seed, class, reason)
+            }
+        } else if let Some((cause, reason)) = summarize_reasons(reasons) {
+            self.add_inconclusive(seed, cause, &reason)
+        } else if self.rule.expects_violation {
+            self.add_report(seed, SeedClass::Unexpected, "no violation".into())
+        } else {
+            self.add_report(seed, SeedClass::Expected, String::new())
         }
     }
 
-    /// Marks `seed` as done, and returns its replacement if it is inconclusive by chance. A replacement is not replaced.
-    fn schedule_replacement(&mut self, seed: u64, class: SeedClass) -> Option<u64> {
-        let is_replacement = self.pending.remove(&seed);
-        if is_replacement || class != SeedClass::InconclusiveByChance {
+    fn add_inconclusive(&mut self, seed: u64, cause: InconclusiveCause, reason: &str) -> SeedReport {
+        let class = if cause == InconclusiveCause::Chance && self.rule.allows_chance() {
+            SeedClass::InconclusiveByChance
+        } else {
+            SeedClass::Inconclusive
+        };
+
+        let replaced_by = self.schedule_replacement(seed, cause);
+        SeedReport {
+            replaced_by,
+            ..self.add_report(seed, class, format!("inconclusive: {reason}"))
+        }
+    }
+
+    /// Returns the replacement of `seed`, unless its requested seed has had all that `cause` allows.
+    fn schedule_replacement(&mut self, seed: u64, cause: InconclusiveCause) -> Option<u64> {
+        let (requested, mut causes) = match self.pending.remove(&seed) {
+            None => (seed, Vec::new()),
+            Some(PendingSeed::Replacement { requested, causes }) => (requested, causes),
+            Some(PendingSeed::Measurement) => return None,
+        };
+
+        causes.push(cause);
+        let same_causes = causes.iter().filter(|earlier| **earlier == cause).count();
+        if same_causes as u64 > self.rule.kind.limits().max_replacements(cause) {
             return None;
         }
 
-        let replacement = seed.wrapping_add(REPLACEMENT_OFFSET);
-        self.pending.insert(replacement);
+        let replacement = self.rule.kind.replacement(requested, causes.len() as u64);
+        self.pending
+            .insert(replacement, PendingSeed::Replacement { requested, causes });
         self.replaced += 1;
         Some(replacement)
+    }
+
+    /// Counts `seed`, which is then no longer pending.
+    fn add_report(&mut self, seed: u64, class: SeedClass, reason: String) -> SeedReport {
+        self.pending.remove(&seed);
+        self.count(class);
+        SeedReport::new(seed, class, reason)
     }
 
     fn count(&mut self, class: SeedClass) {
@@ -232,20 +298,23 @@ impl SeedTally {
     /// Adds a seed that has ended with `error`. For [`SeedClass::HarnessError`], the caller must report an error instead
     /// of the tally's verdict.
     pub fn add_error(&mut self, seed: u64, error: &RunError) -> SeedReport {
-        let report = match error.class {
-            ErrorClass::Panicked | ErrorClass::Crashed | ErrorClass::TimedOut | ErrorClass::Internal => {
-                SeedReport::new(seed, SeedClass::HarnessError, format!("harness: {error}"))
-            }
-            _ => SeedReport::new(seed, SeedClass::NoVerdict, format!("no verdict: {error}")),
-        };
+        if self.rule.aborts_are_violations
+            && let Ok(failure) = error.clone().into_failure()
+        {
+            return self.add_failure(seed, failure);
+        }
 
-        self.pending.remove(&seed);
-        self.count(report.class);
-        report
+        match error.class {
+            ErrorClass::Panicked | ErrorClass::Crashed | ErrorClass::TimedOut | ErrorClass::Internal => {
+                self.add_report(seed, SeedClass::HarnessError, format!("harness: {error}"))
+            }
+            _ => self.add_report(seed, SeedClass::NoVerdict, format!("no verdict: {error}")),
+        }
     }
 
-    /// Returns `true` if a search should give up instead of adding `error`, because no seed is likely to get a verdict.
-    pub fn should_give_up(&self, error: &RunError) -> bool {
+    /// Returns `true` if a search should give up after `error`, because no seed is likely to get a verdict. The error must
+    /// not have been added yet.
+    pub(crate) fn should_give_up(&self, error: &RunError) -> bool {
         let max_seeds = match error.class {
             ErrorClass::InvalidInput | ErrorClass::MissingRequirement | ErrorClass::NoMountNamespace => 1,
             // A system that has been measured can start.
@@ -255,31 +324,7 @@ impl SeedTally {
         self.no_verdict == self.seeds && self.no_verdict + 1 >= max_seeds
     }
 
-    /// Returns the class of a run, and a summary of what is wrong with it.
-    fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
-        if !failed.is_empty() {
-            self.classify_violation(failed)
-        } else if !reasons.is_empty() {
-            self.classify_inconclusive(reasons)
-        } else if self.rule.expects_violation {
-            (SeedClass::Unexpected, "no violation".into())
-        } else {
-            (SeedClass::Expected, String::new())
-        }
-    }
-
-    fn classify_inconclusive(&self, reasons: &[InconclusiveReason]) -> (SeedClass, String) {
-        let is_by_chance = self.rule.is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
-        let class = if is_by_chance {
-            SeedClass::InconclusiveByChance
-        } else {
-            SeedClass::Inconclusive
-        };
-
-        let messages: Vec<&str> = reasons.iter().map(|reason| reason.message.as_str()).collect();
-        (class, format!("inconclusive: {}", messages.join("; ")))
-    }
-
+    /// Returns the class of a run with a violation, and a summary of what is wrong with it.
     fn classify_violation(&self, failed: &[FailedCheck]) -> (SeedClass, String) {
         if self.rule.expects_violation {
             return (SeedClass::Expected, String::new());
@@ -325,12 +370,15 @@ impl SeedTally {
         if self.known > 0 && self.seeds == self.known + self.inconclusive {
             return Some("no seed passed".into());
         }
+        if !self.has_enough_conclusive() {
+            let needed = self.rule.kind.limits().min_conclusive;
+            return Some(format!("{needed} conclusive seeds are needed"));
+        }
         if self.rule.expects_violation {
             return None;
         }
 
-        let is_search = self.rule.is_generated && self.rule.profile.is_some();
-        if is_search && self.untested.lacks_faults() {
+        if self.rule.adaptive_profile().is_some() && self.untested.lacks_faults() {
             return Some("no seed tested a fault; run more seeds, or exclude fewer kinds".into());
         }
 
@@ -339,6 +387,16 @@ impl SeedTally {
         Some(format!(
             "no seed exercised {check}, which needs the long outage of a seed that ends in 1"
         ))
+    }
+
+    /// Returns the number of seeds that have neither been inconclusive nor lacked a verdict.
+    pub fn conclusive(&self) -> u64 {
+        self.seeds - self.inconclusive - self.no_verdict
+    }
+
+    /// Returns `true` if as many seeds are conclusive as the kind of search requires.
+    pub fn has_enough_conclusive(&self) -> bool {
+        self.conclusive() >= self.rule.kind.limits().min_conclusive
     }
 
     /// Returns `true` if the seeds of `class` are few enough for a pass.
@@ -359,17 +417,13 @@ impl SeedTally {
         self.share(self.rule.unavailable_percent())
     }
 
-    /// Returns the number of seeds that the scenario allows to be inconclusive for any reason.
+    /// Returns the number of seeds that may be inconclusive for any reason.
     pub fn declared_inconclusive(&self) -> u64 {
         self.share(self.rule.inconclusive_percent())
     }
 
     fn max_inconclusive(&self) -> u64 {
-        let by_chance = if self.rule.is_generated {
-            self.share(CHANCE_PERCENT)
-        } else {
-            0
-        };
+        let by_chance = self.share(self.rule.kind.limits().chance_percent);
         by_chance
             .max(self.declared_inconclusive())
             .min(self.seeds.saturating_sub(1))
@@ -389,7 +443,7 @@ impl SeedTally {
     pub fn explain_inconclusive(&self) -> String {
         let max = self.max_inconclusive();
         let not_by_chance = self.not_by_chance;
-        let limit = if self.rule.is_generated && not_by_chance > self.declared_inconclusive() {
+        let limit = if self.rule.allows_chance() && not_by_chance > self.declared_inconclusive() {
             format!(
                 "{not_by_chance} not by chance, of which {} are allowed",
                 self.declared_inconclusive()
@@ -411,7 +465,7 @@ impl SeedTally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use UnmetRequirement::{CheckerBudget, Determinism, SecondLeader};
+    use schism_run::UnmetRequirement::{self, CheckerBudget, Determinism, SecondLeader};
 
     /// The result of a run that does not pass.
     #[derive(Clone, Copy)]
@@ -438,7 +492,7 @@ mod tests {
     /// Like [`listed`], for generated faults.
     fn generated(percent: u64) -> TallyRule {
         TallyRule {
-            is_generated: true,
+            kind: SearchKind::GeneratedFaults,
             ..listed(percent)
         }
     }
@@ -447,14 +501,14 @@ mod tests {
     fn add(tally: &mut SeedTally, seed: u64, run: Option<Run>) -> SeedReport {
         let properties = PropertyTable::default();
         match run {
-            None => tally.add(seed, &properties, &[], &[]),
+            None => tally.add_checked(seed, &properties, &[], &[]),
             Some(Run::Violates(check)) => tally.add_failure(seed, FailedCheck::new(Failure::Check(check), "")),
             Some(Run::Misses(unmet)) => {
                 let reasons: Vec<_> = unmet
                     .iter()
                     .map(|unmet| InconclusiveReason::new(*unmet, String::new()))
                     .collect();
-                tally.add(seed, &properties, &[], &reasons)
+                tally.add_checked(seed, &properties, &[], &reasons)
             }
         }
     }
@@ -519,6 +573,65 @@ mod tests {
         assert_eq!(tally.verdict(), Verdict::Pass);
     }
 
+    fn inconclusive(cause: InconclusiveCause) -> Assessment<'static> {
+        Assessment::Inconclusive(cause, String::new())
+    }
+
+    /// Returns the verdict on so many runs that pass, and so many that are inconclusive.
+    fn verdict_of_kind(kind: SearchKind, passing: u64, not_conclusive: u64) -> Verdict {
+        let mut tally = SeedTally::new(TallyRule::new(kind));
+        for seed in 0..passing {
+            tally.add_run(seed, Assessment::Passed);
+        }
+        for seed in passing..passing + not_conclusive {
+            tally.add_run(seed, inconclusive(InconclusiveCause::Chance));
+        }
+        tally.verdict()
+    }
+
+    #[test]
+    fn half_of_the_fixed_schedules_must_be_conclusive() {
+        assert_eq!(verdict_of_kind(SearchKind::Schedules, 5, 5), Verdict::Pass);
+        assert_eq!(verdict_of_kind(SearchKind::Schedules, 4, 6), Verdict::Inconclusive);
+        assert_eq!(verdict_of_kind(SearchKind::Schedules, 0, 1), Verdict::Inconclusive);
+        assert_eq!(verdict_of_kind(SearchKind::Schedules, 0, 0), Verdict::Inconclusive);
+    }
+
+    #[test]
+    fn property_needs_its_number_of_conclusive_cases() {
+        let kind = SearchKind::Property { cases: 3 };
+        assert_eq!(verdict_of_kind(kind, 3, 20), Verdict::Pass);
+        assert_eq!(verdict_of_kind(kind, 2, 0), Verdict::Inconclusive);
+    }
+
+    #[test]
+    fn seed_of_a_trial_is_replaced_as_often_as_each_cause_allows() {
+        use InconclusiveCause::{Chance, System, Unknown};
+
+        // Returns the number of replacements if the runs have these causes in turn.
+        let count_replacements = |causes: &[InconclusiveCause]| {
+            let mut tally = SeedTally::new(TallyRule::new(SearchKind::Trial {
+                seeds: 1,
+                seed_bits: 40,
+            }));
+            let mut seed = 7;
+            for cause in causes.iter().cycle() {
+                let Some(next) = tally.add_run(seed, inconclusive(*cause)).replaced_by else {
+                    break;
+                };
+                seed = next;
+            }
+
+            assert_eq!(tally.verdict(), Verdict::Inconclusive);
+            tally.replaced
+        };
+
+        assert_eq!(count_replacements(&[Chance]), 9);
+        assert_eq!(count_replacements(&[Unknown]), 2);
+        assert_eq!(count_replacements(&[System]), 0);
+        assert_eq!(count_replacements(&[Chance, Unknown]), 5);
+    }
+
     #[test]
     fn known_limitation_is_tolerated_up_to_its_limit() {
         let unavailable = Run::Violates(CheckName::ConnectedMajority);
@@ -555,7 +668,7 @@ mod tests {
 
         for (seed, symptoms) in (0..).zip(seeds) {
             let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
-            tally.add(seed, &PropertyTable::default(), &failed, &[]);
+            tally.add_checked(seed, &PropertyTable::default(), &failed, &[]);
         }
         tally.verdict()
     }
@@ -616,7 +729,7 @@ mod tests {
             ErrorClass::Internal,
         ] {
             let mut tally = SeedTally {
-                pending: [7].into(),
+                pending: [(7, PendingSeed::Measurement)].into(),
                 ..SeedTally::default()
             };
 

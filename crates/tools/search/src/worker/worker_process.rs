@@ -44,6 +44,9 @@ pub enum WorkerError {
     /// The reply did not arrive in time.
     #[error("the worker process timed out")]
     TimedOut,
+    /// The reply is no longer needed.
+    #[error("the request to the worker process was cancelled")]
+    Cancelled,
     /// The reply is not of the expected type.
     #[error("invalid reply from the worker process: {0}")]
     Protocol(#[from] serde_json::Error),
@@ -110,8 +113,17 @@ impl WorkerProcess {
     /// Returns an error if the worker exits, times out, or sends an invalid reply. The worker must not be used
     /// afterwards.
     pub fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, WorkerError> {
+        self.receive_while(timeout, &|| true)
+    }
+
+    /// Like [`WorkerProcess::receive`], but gives up once `is_needed` returns `false`.
+    pub(super) fn receive_while<T: DeserializeOwned>(
+        &mut self,
+        timeout: Duration,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<T, WorkerError> {
         // Each empty line is a heartbeat, and starts the wait again.
-        let next_line = || watchdog::wait(&self.stdout, timeout, || Some(0));
+        let next_line = || watchdog::wait(&self.stdout, timeout, is_needed, || Some(0));
         let mut line = next_line();
         while line.as_ref().is_ok_and(String::is_empty) {
             line = next_line();
@@ -119,6 +131,7 @@ impl WorkerProcess {
 
         match line {
             Ok(line) => Ok(serde_json::from_str(&line)?),
+            Err(RecvTimeoutError::Timeout) if !is_needed() => Err(WorkerError::Cancelled),
             Err(RecvTimeoutError::Timeout) => Err(WorkerError::TimedOut),
             Err(RecvTimeoutError::Disconnected) => Err(WorkerError::Exited {
                 status: self.kill()?,
