@@ -7,6 +7,7 @@
 
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
 use super::variant_comparison::run_variant;
+use rayon::prelude::*;
 use schism_lesson_models::model_description::LessonVariant;
 use schism_lesson_models::model_trait::LessonModel;
 use schism_lesson_models::predictions::{
@@ -232,7 +233,8 @@ pub fn simulate_choice(
 /// # Panics
 /// Panics if a choice has not been validated or the lesson's code panics.
 pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
-    let outcomes = simulate_all_choices(model, question, seed);
+    let simulate = |choice| simulate_choice(model, question, choice, seed);
+    let outcomes: Vec<_> = question.choices.par_iter().map(simulate).collect();
 
     let predictions = model.predict();
     for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
@@ -250,25 +252,6 @@ pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, se
     let has_correct = simulated().any(|choice| choice.correct);
     let has_wrong = simulated().any(|choice| !choice.correct);
     Ok(has_correct && has_wrong)
-}
-
-/// Runs [`simulate_choice`] for each choice, in parallel.
-fn simulate_all_choices(
-    model: &dyn LessonModel,
-    question: &Question,
-    seed: u64,
-) -> Vec<Result<Option<Vec<CriterionResult>>, RunError>> {
-    std::thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for choice in &question.choices {
-            threads.push(scope.spawn(move || simulate_choice(model, question, choice, seed)));
-        }
-
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    })
 }
 
 /// Returns one line for each run: the parameters that its criteria set, and its results.

@@ -1,13 +1,12 @@
 //! Runs a lesson's variants and compares the measurements with the predictions.
 
+use rayon::prelude::*;
 use schism_lesson_models::model_description::LessonVariant;
 use schism_lesson_models::model_trait::{LessonModel, VariantResults, VariantSetup};
 use schism_lesson_models::predictions::{CheckedClaim, check_predictions};
 use schism_run::RunError;
 use schism_sim::sim::SimulationError;
 use schism_trace::digest::{Digest, DigestHasher, compute};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The run of one variant.
 #[derive(Debug, Clone)]
@@ -71,42 +70,18 @@ pub fn compare_with_progress(
     seed: u64,
     on_done: &(dyn Fn() + Sync),
 ) -> Result<VariantComparison, RunError> {
-    // Each thread repeatedly claims the next variant, and stores the result in that variant's slot.
-    let slots: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
-    let next = AtomicUsize::new(0);
-    let work = || {
-        loop {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            let Some((variant, slot)) = slots.get(index) else {
-                return;
-            };
-            slot.get_or_init(|| run_variant(model, model.setup(variant, seed)));
-            on_done();
-        }
-    };
-    run_on_threads(slots.len(), &work);
+    let variants: Vec<_> = variants.into_iter().collect();
+    let run = |variant| run_variant(model, model.setup(variant, seed));
 
-    let runs = slots
-        .into_iter()
-        .map(|(_, slot)| slot.into_inner().expect("every variant has run"));
-    Ok(build_comparison(model, seed, runs.collect::<Result<_, _>>()?))
-}
-
-/// Runs `work` on each of up to `max_threads` threads, waits for them, and propagates a panic.
-fn run_on_threads(max_threads: usize, work: &(dyn Fn() + Sync)) {
-    // More threads than cores would only compete for the caches and need more memory.
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for _ in 0..cores.min(max_threads) {
-            threads.push(scope.spawn(work));
-        }
-        for thread in threads {
-            if let Err(panic) = thread.join() {
-                std::panic::resume_unwind(panic);
-            }
-        }
-    });
+    // rayon would return any of several errors, so the first is selected afterwards.
+    let results: Vec<_> = variants
+        .into_par_iter()
+        .with_max_len(1)
+        .map(run)
+        .inspect(|_| on_done())
+        .collect();
+    let runs = results.into_iter().collect::<Result<_, _>>()?;
+    Ok(build_comparison(model, seed, runs))
 }
 
 /// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads. Calls
