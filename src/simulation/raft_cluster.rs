@@ -122,7 +122,6 @@ impl Cluster for RaftCluster {
             availability: PromisedAvailability::WithMajority,
             needs_warm_up: false,
             exposes_state: true,
-            reads_consume: false,
             // The checks of Raft's own invariants include election safety.
             has_unique_terms: false,
             must_fail_over: true,

@@ -42,7 +42,7 @@ pub(crate) struct ExportArgs {
 /// An export format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum ExportFormat {
-    /// Jepsen's EDN events with independent keys.
+    /// Jepsen's EDN events; those of a key-value store have independent keys.
     Jepsen,
     /// Porcupine's operations as JSON.
     Porcupine,
@@ -50,16 +50,6 @@ enum ExportFormat {
     Json,
     /// The entire run as a Chrome trace, for ui.perfetto.dev; requires --system.
     Perfetto,
-}
-
-impl ExportFormat {
-    /// Returns `true` if the format holds only the client history, not the entire run.
-    fn is_history(self) -> bool {
-        matches!(
-            self,
-            ExportFormat::Jepsen | ExportFormat::Porcupine | ExportFormat::Json
-        )
-    }
 }
 
 impl ExportArgs {
@@ -82,11 +72,20 @@ impl ExportArgs {
             Some(run) => Ok(ColumnarHistory::from(&run.history)),
             None => self.read_history(terminal),
         };
-        let text = match self.to {
-            ExportFormat::Jepsen => formats::write_jepsen(&columns()?),
-            ExportFormat::Porcupine => formats::write_porcupine(&columns()?),
-            ExportFormat::Json => formats::write_json(&columns()?),
-            ExportFormat::Perfetto => simulated.as_ref().map(to_perfetto).ok_or_else(|| {
+        let other_model = simulated.as_ref().filter(|run| !run.history.is_key_value());
+        let text = match (self.to, other_model) {
+            (ExportFormat::Jepsen, Some(run)) => formats::write_calls_as_edn(&run.history, &run.final_reads),
+            (ExportFormat::Json, Some(run)) => formats::write_calls_as_json(&run.history, &run.final_reads),
+            (ExportFormat::Porcupine, Some(run)) => {
+                return Err(CliError::Usage(format!(
+                    "{} is not a key-value store, and only that has a form for porcupine; use --to jepsen or --to json",
+                    run.outcome.system
+                )));
+            }
+            (ExportFormat::Jepsen, None) => formats::write_jepsen(&columns()?),
+            (ExportFormat::Porcupine, None) => formats::write_porcupine(&columns()?),
+            (ExportFormat::Json, None) => formats::write_json(&columns()?),
+            (ExportFormat::Perfetto, _) => simulated.as_ref().map(to_perfetto).ok_or_else(|| {
                 CliError::Usage(
                     "this format requires a simulated run, not a history; pass a recording, or a scenario and --system"
                         .into(),
@@ -119,15 +118,6 @@ impl ExportArgs {
         let inputs = scenario_inputs(&self.source, &scenario, &[system]);
         ensure_no_overwrite(inputs, &[("--out", &self.out)])?;
         let scenario = self.sim.apply(scenario, &[system])?;
-
-        // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
-        // actual operations.
-        if self.to.is_history() && system.instantiate(scenario.settings()).checker.is_some() {
-            return Err(CliError::Usage(format!(
-                "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
-                 it, or --to perfetto to export the entire run"
-            )));
-        }
 
         let spec = generate(scenario, system, seed)?;
         Ok(execute(&spec, system, &RunOptions::default())?)

@@ -5,10 +5,11 @@
 
 use crate::observations::{Observations, OperationResult, ReferenceResponse, StateSource};
 use schism_checks::history::{History, Operation};
+use schism_checks::workload::HistoryReport;
 use schism_checks::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_openraft_node::debug_hash::{hash_text, sort_maps_and_sets};
-use schism_run::ModelCheckResult;
 use schism_trace::HostId;
+use schism_trace::kv::Key;
 use std::fmt::{self, Debug};
 
 /// The number of characters that a report shows of a value, on each side of the first difference. Reports
@@ -16,10 +17,11 @@ use std::fmt::{self, Debug};
 const CONTEXT_CHARS: usize = 55;
 
 /// Returns the first violation of each kind.
-pub(crate) fn check<S: PartialEq + Debug>(observations: &Observations<S>, history: &History) -> ModelCheckResult {
+pub(crate) fn check<S: PartialEq + Debug>(observations: &Observations<S>, history: &History) -> HistoryReport {
     let wrong_result = check_history(observations, history);
-    ModelCheckResult {
-        linearizable: Some(wrong_result.is_none()),
+    HistoryReport {
+        is_valid: Some(wrong_result.is_none()),
+        non_linearizable_keys: wrong_result.iter().map(|_| Key(0)).collect(),
         violations: [check_states(observations), check_responders(observations), wrong_result]
             .into_iter()
             .flatten()

@@ -7,35 +7,33 @@ use crate::observations::OperationResult;
 use crate::run_state::RunState;
 use crate::{checker, reference};
 use schism_checks::CheckName;
-use schism_checks::history::History;
-use schism_checks::linearizability::SearchBudget;
+use schism_checks::history::{Access, Call, Operation, Reply};
 use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::workload::{HistoryInput, HistoryReport, ScriptedOperation, Workload};
 use schism_raft_network::config::max_round_trip;
 use schism_run::systems::client_protocol::{ClientReply, send_reconfigure};
 use schism_run::systems::registry::SystemInstance;
 use schism_run::systems::{
-    AttemptFuture, Cluster, ExecutorRequirement, Observability, OperationAttempt, OperationText, PromisedAvailability,
+    AttemptFuture, AttemptResult, Cluster, ExecutorRequirement, Observability, OperationAttempt, PromisedAvailability,
     PromisedConsistency, ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
-use schism_run::{ModelCheckResult, ModelChecker};
 use schism_scenario::{FaultAssumptions, RunSettings};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::NodePanic;
-use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcError;
-use schism_trace::kv::{Key, Op, Response, Value};
+use schism_trace::kv::{Key, Value};
 use schism_trace::postcard_encoding::{decode, encode};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, MessageKind};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 const THREAD_ERROR: &str = "the application has started a thread, which the seed does not control; use `std::fs` and \
     tasks instead of `tokio::fs`, `spawn_blocking` and threads, or test its binary (docs/guides/existing-service.md)";
 
-/// The cluster and the checker of one run.
+/// The cluster and the workload of one run.
 struct ApplicationCluster<A: Application> {
     run: Rc<RunState<A>>,
     messages: MessageTable<A>,
@@ -46,16 +44,11 @@ struct ApplicationCluster<A: Application> {
 /// Creates the system for one run with `settings`.
 pub(crate) fn instantiate<A: Application>(application: A, settings: &RunSettings) -> SystemInstance {
     let run = Rc::new(RunState::new(application, settings));
-    let cluster = Arc::new(ApplicationCluster {
+    SystemInstance::from(ApplicationCluster {
         messages: MessageTable::new(run.clone()),
         run,
         reference_host: OnceCell::new(),
-    });
-
-    SystemInstance {
-        cluster: cluster.clone(),
-        checker: Some(cluster),
-    }
+    })
 }
 
 impl<A: Application> ApplicationCluster<A> {
@@ -73,6 +66,15 @@ impl<A: Application> ApplicationCluster<A> {
             .borrow()
             .has_reference_reached(self.run.committed.len());
         has_caught_up || self.run.reference_failure.get().is_some()
+    }
+
+    /// Describes the result that the client of `operation` has received.
+    fn describe_result(&self, operation: u32) -> Option<String> {
+        let observations = self.run.observations.borrow();
+        Some(match observations.result(operation)? {
+            OperationResult::Write { index, response } => format!("{response} at index {index}"),
+            OperationResult::Read { state, .. } => format!("{state:?}"),
+        })
     }
 
     async fn send(&self, attempt: OperationAttempt<'_>) -> ClientReply {
@@ -117,7 +119,6 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
             availability: PromisedAvailability::WithMajority,
             needs_warm_up: false,
             exposes_state: true,
-            reads_consume: false,
             // The checks of Raft's own invariants include election safety.
             has_unique_terms: false,
             must_fail_over: true,
@@ -128,6 +129,10 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
             election_timeout: None,
             max_round_trip: Some(max_round_trip(&self.run.config)),
         }
+    }
+
+    fn workload(&self) -> &dyn Workload {
+        self
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
@@ -146,31 +151,17 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         self.start_reference_once(attempt.client);
-        Box::pin(async move { self.send(attempt).await.into() })
-    }
-
-    fn describe_operation(&self, operation: u32, op: Op, _outcome: Option<Response>) -> Option<OperationText> {
-        let seed = self.reference_host.get()?.sim_state().seed();
-        let request = if op.is_write() {
-            format!("{:?}", (self.run.command)(seed, operation))
-        } else {
-            "read".to_owned()
-        };
-
-        let observations = self.run.observations.borrow();
-        let response = observations.result(operation).map(|result| match result {
-            OperationResult::Write { index, response } => format!("{response} at index {index}"),
-            OperationResult::Read { state, .. } => format!("{state:?}"),
-        });
-        Some(OperationText {
-            key: 0,
-            request,
-            response,
+        Box::pin(async move {
+            let mut result = AttemptResult::from(self.send(attempt).await);
+            if matches!(result.reply, ClientReply::Ok { .. }) {
+                result.call_reply = Some(Reply::new(self.describe_result(attempt.operation)));
+            }
+            result
         })
     }
 
     /// A command that is committed twice counts as two commands, so a client may always retry, as real clients do.
-    fn is_idempotent(&self, _operation: u32) -> bool {
+    fn is_idempotent(&self, _operation: &Operation) -> bool {
         true
     }
 
@@ -195,11 +186,6 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
 }
 
 impl<A: Application> SystemUnderTest for ApplicationCluster<A> {
-    /// Any two commands may depend on each other, so all operations have the same key.
-    fn adapt_operation(&self, op: Op) -> Op {
-        op.with_key(Key(0))
-    }
-
     fn assumptions(&self) -> FaultAssumptions {
         let mut assumptions = FaultAssumptions::default();
         assumptions.excluded_faults = self.run.application.excluded_faults();
@@ -211,16 +197,25 @@ impl<A: Application> SystemUnderTest for ApplicationCluster<A> {
     }
 }
 
-impl<A: Application> ModelChecker for ApplicationCluster<A> {
-    fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
-        Ok(checker::check(&self.run.observations.borrow(), history))
-    }
-
+/// Any two commands may depend on each other, so all operations are on one object.
+impl<A: Application> Workload for ApplicationCluster<A> {
     fn property(&self) -> CheckName {
         CheckName::Linearizability
     }
 
-    fn accepts_prefix(&self) -> bool {
-        true
+    fn request(&self, operation: ScriptedOperation<'_>) -> Option<Call> {
+        if !operation.op.is_write() {
+            return Some(Call::new("read", Access::Read, None));
+        }
+
+        let command = (self.run.command)(operation.seed, operation.id);
+        Some(Call {
+            text: format!("{command:?}"),
+            ..Call::new("command", Access::ReadAndUpdate, None)
+        })
+    }
+
+    fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
+        Ok(checker::check(&self.run.observations.borrow(), input.history))
     }
 }

@@ -132,12 +132,15 @@ pub mod membership {
 ///
 /// For your own, implement [`Model`](model::Model) and [`WorkloadModel`](model::WorkloadModel).
 pub mod model {
+    pub use schism_checks::history::Access;
+    pub use schism_checks::workload::FinalReads;
     pub use schism_checks::{Model, OperationTimes};
     pub use schism_models::models::{
-        Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue, QueueOp,
-        QueueResponse, Register, Set, SetOp, SetResponse,
+        ConvergentModel, Counter, CounterOp, KeyValue, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey,
+        Queue, QueueOp, QueueResponse, Register, Set, SetOp, SetResponse, Update,
     };
-    pub use schism_service::{Consistency, ConvergentModel, Update, WorkloadModel};
+    pub use schism_models::workloads::WorkloadModel;
+    pub use schism_service::Consistency;
 }
 
 /// Nodes in any language, which exchange JSON lines with the simulator.

@@ -2,8 +2,9 @@
 
 An adapter passes two classes to `serve`. Each is constructed with a node's address and the `Config`, and has `close()`:
 
-* the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
-  `dequeue()`. It may omit `delete` and `cas`, and may set `self.node` to the address of the node that responded;
+* the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or a method for
+  each operation of another model, such as `enqueue(value)` and `dequeue()`. It may omit `delete` and `cas`, and may set
+  `self.node` to the address of the node that responded;
 * the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready`, `term` and
   `shard`.
 
@@ -102,7 +103,7 @@ class _Server:
             response = {"type": "fail", "error": str(error)}
         except self.errors as error:
             # A read has no side effects, so it can safely be retried on another node.
-            response = {"type": "fail" if request["f"] == "get" else "info", "error": repr(error)}
+            response = {"type": "fail" if request["f"] in ("get", "read") else "info", "error": repr(error)}
         with self.output_lock:
             print(json.dumps({"id": request["id"], **response}), file=self.output, flush=True)
 

@@ -2,5 +2,6 @@
 
 pub mod history;
 pub mod models;
+pub mod workloads;
 
 pub use models::check_typed_history::check;

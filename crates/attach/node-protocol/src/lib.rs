@@ -10,7 +10,7 @@
 //!
 //! * [`program_system`]: creates a system from a command line or from a system name.
 //! * `cluster`: the nodes and clients of such a system.
-//! * `workloads`: the workloads other than the key-value store, and their checkers.
+//! * `workloads`: the workload and the messages of each service other than the key-value store.
 
 mod cluster;
 pub mod program_system;

@@ -3,9 +3,7 @@
 
 use crate::cluster::NodesCluster;
 use crate::cluster::event_journal::EventJournal;
-use crate::cluster::lin_kv_workload::LinKvWorkload;
 use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService};
-use crate::workloads::{self, WorkloadChecker};
 use schism_report::split_command;
 use schism_run::systems::Deployment;
 use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
@@ -14,7 +12,7 @@ use schism_scenario::RunSettings;
 use schism_sim::host::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 /// The name prefix of systems that run in lockstep.
 const LOCKSTEP_PREFIX: &str = "nodes";
@@ -105,11 +103,11 @@ pub fn instantiate_with_journal(system: System, settings: &RunSettings, journal:
         return system.instantiate(settings);
     };
 
-    let SystemInstance { cluster, checker } = instantiate(program, &Deployment::new(settings), Some(journal.clone()));
+    let SystemInstance { cluster } =
+        NodesCluster::new(program, &Deployment::new(settings), Some(journal.clone())).into();
     RunTarget {
         name: program.name.clone(),
         cluster,
-        checker,
     }
 }
 
@@ -129,7 +127,7 @@ fn intern(program: NodeProgram) -> System {
     }
 
     let program: &'static NodeProgram = Box::leak(Box::new(program));
-    let factory = move |_: &RunSettings, deployment: &Deployment| instantiate(program, deployment, None);
+    let factory = move |_: &RunSettings, deployment: &Deployment| NodesCluster::new(program, deployment, None).into();
     let check_startup = move || program.check_startup();
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
@@ -162,27 +160,6 @@ fn source_files(argv: &[String]) -> Vec<PathBuf> {
         files.extend(siblings.filter(|path| path.extension() == Some(extension)));
     }
     files.into_iter().collect()
-}
-
-/// Creates a cluster and, for services other than the key-value store, its checker.
-fn instantiate(
-    program: &'static NodeProgram,
-    deployment: &Deployment,
-    journal: Option<EventJournal>,
-) -> SystemInstance {
-    let Some(workload) = workloads::find_checked_workload(program.service) else {
-        return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment, journal).into();
-    };
-
-    let cluster = NodesCluster::new(program, workload.clone(), deployment, journal);
-    let checker = WorkloadChecker {
-        cluster: cluster.clone(),
-        workload,
-    };
-    SystemInstance {
-        checker: Some(Arc::new(checker)),
-        ..cluster.into()
-    }
 }
 
 #[cfg(test)]

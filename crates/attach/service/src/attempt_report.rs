@@ -4,17 +4,17 @@ use schism_checks::format_seconds;
 use schism_checks::history::{History, Operation};
 use schism_report::TerminalStyle;
 use schism_report::text_table::{Column, format_rows};
+use schism_run::CompletedRun;
 use schism_run::clients::attempt_log::AttemptRecord;
-use schism_run::systems::OperationText;
 use schism_run::systems::client_protocol::ClientReply;
-use schism_run::{CompletedRun, RunTarget};
+use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
 /// An operation and its attempts.
 pub(crate) struct OperationLog {
     /// The key. Operations on different keys are independent.
-    key: u64,
+    key: Key,
     /// A description of the request.
     request: String,
     /// The attempts, in chronological order.
@@ -40,7 +40,7 @@ struct ResponseText {
 }
 
 impl OperationLog {
-    fn new(key: u64, request: String) -> OperationLog {
+    fn new(key: Key, request: String) -> OperationLog {
         OperationLog {
             key,
             request,
@@ -56,13 +56,10 @@ impl OperationLog {
 }
 
 impl AttemptText {
-    /// Describes an attempt at `node`. `model_text` describes its operation, if the system has its own model.
-    fn new(attempt: &AttemptRecord, node: &str, model_text: Option<&OperationText>) -> AttemptText {
-        let response = attempt.reply.map(|(reply, at)| {
-            let text = match (reply, model_text) {
-                (ClientReply::Ok { .. }, Some(text)) => text.response.clone().unwrap_or_else(|| "ok".into()),
-                _ => attempt.describe_reply().unwrap_or_default(),
-            };
+    /// Describes an attempt of `operation` at `node`.
+    fn new(attempt: &AttemptRecord, node: &str, operation: &Operation) -> AttemptText {
+        let response = attempt.reply.map(|(_, at)| {
+            let text = attempt.describe_reply(operation).unwrap_or_default();
             ResponseText { text, at }
         });
 
@@ -90,7 +87,7 @@ impl AttemptText {
 pub(crate) type OperationLogs = BTreeMap<u32, OperationLog>;
 
 /// Describes the operations of `run` that were attempted at least once.
-pub(crate) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> OperationLogs {
+pub(crate) fn describe_operations(run: &CompletedRun) -> OperationLogs {
     let operations_by_id: BTreeMap<_, _> = run
         .history
         .operations
@@ -101,20 +98,10 @@ pub(crate) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
     let mut logs = OperationLogs::new();
     for attempt in &run.attempts {
         let operation = operations_by_id[&attempt.operation];
-        let op = operation.op;
-        // A target with its own checker describes operations in the terms of its model. Others use the key-value form.
-        let model_text = match target.checker {
-            Some(_) => target.cluster.describe_operation(operation.id, op, operation.outcome()),
-            None => None,
-        };
-
         let node = run.plan.spec.topology.host_name(attempt.node);
-        let attempt_text = AttemptText::new(attempt, node, model_text.as_ref());
+        let attempt_text = AttemptText::new(attempt, node, operation);
 
-        let empty_log = match model_text {
-            Some(text) => OperationLog::new(text.key, text.request),
-            None => OperationLog::new(op.key().0.into(), op.to_string()),
-        };
+        let empty_log = OperationLog::new(operation.key(), operation.describe_request());
         logs.entry(operation.id)
             .or_insert(empty_log)
             .attempts
@@ -175,7 +162,7 @@ pub(crate) fn format_retries(
 }
 
 /// Returns the key of the first `implicated` operation that was attempted.
-fn implicated_key(attempts: &OperationLogs, implicated: &[u32]) -> Option<u64> {
+fn implicated_key(attempts: &OperationLogs, implicated: &[u32]) -> Option<Key> {
     let log = implicated.iter().find_map(|id| attempts.get(id))?;
     Some(log.key)
 }
@@ -196,8 +183,8 @@ pub(crate) fn retried_writes(
     let retried = on_key
         .operations
         .iter()
-        .filter(|operation| operation.op.is_write() && attempts[&operation.id].may_be_duplicated())
-        .copied()
+        .filter(|operation| operation.is_update() && attempts[&operation.id].may_be_duplicated())
+        .cloned()
         .collect();
     (on_key, retried)
 }

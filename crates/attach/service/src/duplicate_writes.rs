@@ -1,20 +1,19 @@
 //! Finds retried writes that explain a violation if they took effect twice.
 
-use schism_checks::history::{History, Operation, OperationStatus};
-use schism_checks::{SearchBudget, linearizability};
-use schism_run::{RunError, RunTarget};
+use schism_checks::history::{Operation, OperationStatus};
+use schism_checks::workload::{HistoryInput, Workload};
+use schism_run::RunError;
 
-/// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other
+/// Returns the ID of a write that makes the history linearizable if it took effect twice, possibly along with other
 /// writes. Returns `None` if duplicates do not explain the violation.
 ///
 /// `candidates` are the writes that were retried after an attempt with an unknown outcome.
 pub(crate) fn find_duplicate_write(
-    history: &History,
+    workload: &dyn Workload,
+    input: &HistoryInput<'_>,
     candidates: &[Operation],
-    target: &RunTarget,
-    budget: SearchBudget,
 ) -> Result<Option<u32>, RunError> {
-    let explains = |duplicates: &[Operation]| is_linearizable_with(history, duplicates, target, budget);
+    let explains = |duplicates: &[Operation]| is_linearizable_with(workload, input, duplicates);
     if candidates.is_empty() || !explains(candidates)? {
         return Ok(None);
     }
@@ -34,35 +33,24 @@ pub(crate) fn find_duplicate_write(
     Ok(Some(candidates[sufficient - 1].id))
 }
 
-/// Returns whether `history` is linearizable if each of the `duplicates` may have taken effect a second time.
+/// Returns whether the history is linearizable if each of the `duplicates` may have taken effect a second time.
 fn is_linearizable_with(
-    history: &History,
+    workload: &dyn Workload,
+    input: &HistoryInput<'_>,
     duplicates: &[Operation],
-    target: &RunTarget,
-    budget: SearchBudget,
 ) -> Result<bool, RunError> {
-    let mut history = history.clone();
+    let mut history = input.history.clone();
     for (index, write) in (0..).zip(duplicates) {
-        // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
-        let id = if target.checker.is_some() {
-            write.id
-        } else {
-            u32::MAX - index
-        };
-        history.operations.push(Operation {
-            id,
-            status: OperationStatus::Info,
-            ..*write
-        });
+        let mut duplicate = write.clone();
+        duplicate.id = u32::MAX - index;
+        duplicate.complete(write.end, OperationStatus::Info, None);
+        history.operations.push(duplicate);
     }
     history.operations.sort_by_key(|operation| operation.start);
 
-    let linearizable = match &target.checker {
-        Some(checker) => {
-            let result = checker.check(&history, budget).map_err(RunError::invalid_witness)?;
-            result.linearizable
-        }
-        None => linearizability::check(&history, budget).is_linearizable(),
-    };
-    Ok(linearizable == Some(true))
+    let report = workload.check(&HistoryInput {
+        history: &history,
+        ..*input
+    });
+    Ok(report.map_err(RunError::invalid_witness)?.is_valid == Some(true))
 }

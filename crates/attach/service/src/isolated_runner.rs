@@ -11,7 +11,8 @@ use crate::service_adapter::TestInstance;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::{HTML_VAR, Isolation, TestSettings};
 use crate::{failure_report, node_logs, repro_command};
-use schism_checks::{CheckName, SearchBudget};
+use schism_checks::workload::HistoryInput;
+use schism_checks::{CheckName, OperationNames, SearchBudget};
 use schism_report::atomic_file::write_atomic;
 use schism_report::html::render_html_report;
 use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
@@ -84,7 +85,14 @@ fn explain_by_duplicate(
     let Some(violation) = violation else { return Ok(None) };
 
     let (history, retried) = attempt_report::retried_writes(&run.history, attempts, &violation.certificate.operations);
-    find_duplicate_write(&history, &retried, target, budget)
+    let input = HistoryInput {
+        history: &history,
+        final_reads: &run.final_reads,
+        trace: &run.trace,
+        names: OperationNames::PutGet,
+        budget,
+    };
+    find_duplicate_write(target.cluster.workload(), &input, &retried)
 }
 
 /// The extent to which the user will see a run. Each level includes the earlier ones.
@@ -300,7 +308,7 @@ impl IsolatedRunner {
             }
         };
 
-        let logs = attempt_report::describe_operations(run, target);
+        let logs = attempt_report::describe_operations(run);
         let duplicate = explain_by_duplicate(run, &logs, target, self.settings.budget)?;
         let until = certificate.at.unwrap_or(ScenarioTime::NEVER);
 

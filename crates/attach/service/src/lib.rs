@@ -21,13 +21,10 @@ compile_error!(
 mod attempt_report;
 mod cluster_layout;
 mod consistency;
-mod convergence_checker;
 mod coverage_summary;
 mod duplicate_writes;
 mod failure_report;
 mod isolated_runner;
-mod linearizability_checker;
-mod models;
 mod node_logs;
 #[cfg(feature = "process")]
 mod placeholder_definitions;
@@ -48,7 +45,7 @@ mod test_failure;
 mod test_settings;
 
 pub use cluster_layout::{ClusterLayout, InitialLeader, NodeGroup, NodeSelection};
-pub use consistency::{Consistency, ConvergentModel, Update};
+pub use consistency::Consistency;
 #[cfg(feature = "process")]
 pub use placeholder_definitions::{ListDefinition, PlaceholderDefinitions};
 #[cfg(feature = "process")]
@@ -56,5 +53,5 @@ pub use program::{ExpandedProgram, Program, ProgramError, StopSignal};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use search_runner::SearchRunner;
 pub use service_adapter::{TestInstance, TestTarget, run_target_for_service};
-pub use service_traits::{CallRequest, CallResult, ClientError, Service, WorkloadModel, default_properties};
+pub use service_traits::{CallRequest, CallResult, ClientError, Service, default_properties};
 pub use test_settings::{Isolation, TestLocation, TestSettings};

@@ -2,8 +2,9 @@
 
 use crate::service_adapter::ServiceCluster;
 use crate::service_traits::{ClientError, Service};
-use schism_checks::history::{Acknowledger, History, Operation, OperationStatus};
+use schism_checks::history::{Acknowledger, History, Operation, OperationStatus, Reply};
 use schism_checks::linearizability::sequential_model::Model;
+use schism_models::workloads::response_of;
 use schism_run::RunPlan;
 use schism_run::clients::attempt_log::AttemptLog;
 use schism_run::systems::client_protocol::ClientReply;
@@ -84,6 +85,7 @@ pub(crate) struct ScriptState<S: Service> {
 struct OperationResult {
     status: OperationStatus,
     hash: u64,
+    call_reply: Option<Reply>,
     attempts: u32,
     leader_hint: Option<HostId>,
 }
@@ -93,6 +95,7 @@ impl OperationResult {
     const BEFORE_FIRST_ATTEMPT: OperationResult = OperationResult {
         status: OperationStatus::Fail,
         hash: 0,
+        call_reply: None,
         attempts: 0,
         leader_hint: None,
     };
@@ -114,6 +117,7 @@ impl OperationResult {
                 });
                 self.status = OperationStatus::Ok { outcome, by };
                 self.hash = attempt.hash;
+                self.call_reply = attempt.call_reply;
             }
             ClientReply::Refused { hint } => self.leader_hint = hint,
             ClientReply::Failed | ClientReply::SessionExpired { .. } | ClientReply::Unknown => {
@@ -281,13 +285,13 @@ impl<S: Service> ScriptState<S> {
         target_node: Option<HostId>,
         op: Op<S>,
     ) -> Result<Ret<S>, ClientError> {
-        let operation = self.record_invocation(host, op);
+        let mut operation = self.record_invocation(host, op);
         let result = self.send_with_retries(host, target_node, &operation).await;
-        self.record_completion(host, &operation, &result);
+        self.record_completion(host, &mut operation, &result);
 
         match result.status {
             OperationStatus::Ok { .. } => {
-                let response = self.adapter.response(operation.id);
+                let response = response_of::<S::Model>(&operation).cloned();
                 Ok(response.expect("an acknowledged operation should have a response"))
             }
             OperationStatus::Fail => Err(ClientError::Refused {
@@ -312,20 +316,21 @@ impl<S: Service> ScriptState<S> {
             session: u64::from(id) + 1,
             sequence: 1,
         };
-        let op = self.adapter.register_operation(id, op);
+        let (op, call) = self.adapter.to_history_entry(id, op);
 
         let invoked = Operation {
             id,
             client,
             request_id,
             op,
+            call: call.map(Arc::new),
             planned: start,
             start,
             end: ScenarioTime::NEVER,
             status: OperationStatus::Info,
             attempts: 0,
         };
-        self.history.borrow_mut().operations.push(invoked);
+        self.history.borrow_mut().operations.push(invoked.clone());
         host.record(EventKind::Invoke {
             operation: id,
             client,
@@ -335,19 +340,15 @@ impl<S: Service> ScriptState<S> {
     }
 
     /// Adds the result of an operation to the history and the trace, and releases its client.
-    fn record_completion(&self, host: &Host, invoked: &Operation, result: &OperationResult) {
-        let id = invoked.id;
-        let end = host.scenario_time().max(invoked.start);
+    fn record_completion(&self, host: &Host, operation: &mut Operation, result: &OperationResult) {
+        let id = operation.id;
+        let end = host.scenario_time().max(operation.start);
         self.last_end.set(end.max(self.last_end.get()));
 
-        let completed = Operation {
-            status: result.status,
-            attempts: result.attempts,
-            end,
-            ..*invoked
-        };
-        self.history.borrow_mut().operations[id as usize] = completed;
-        self.busy_clients.borrow_mut().remove(&invoked.client);
+        operation.attempts = result.attempts;
+        operation.complete(end, result.status, result.call_reply.clone());
+        self.history.borrow_mut().operations[id as usize] = operation.clone();
+        self.busy_clients.borrow_mut().remove(&operation.client);
 
         host.record(match result.status {
             OperationStatus::Ok { .. } => EventKind::Ok {
@@ -420,6 +421,7 @@ impl<S: Service> ScriptState<S> {
                 request_id: operation.request_id,
                 op: operation.op,
             },
+            call: operation.call.as_deref(),
             client_id: operation.client,
             operation: operation.id,
             number,
@@ -429,7 +431,7 @@ impl<S: Service> ScriptState<S> {
     }
 
     fn tolerates_duplicates(&self, operation: &Operation) -> bool {
-        self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(operation.id)
+        self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(operation)
     }
 
     /// Returns the next node in cyclic order.

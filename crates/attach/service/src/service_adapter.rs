@@ -1,26 +1,26 @@
-//! An adapter that runs a user's [`Service`] as a system under test and records its operations.
+//! An adapter that runs a user's [`Service`] as a system under test.
 
 use crate::cluster_layout::{ClusterLayout, ServiceContext};
-use crate::consistency::HistoryCheck;
-use crate::convergence_checker::{ConvergenceChecker, FinalReads};
-use crate::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
-use crate::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
+use crate::service_traits::{CallRequest, CallResult, Service};
+use schism_checks::history::{Access, Call, Operation, Reply};
 use schism_checks::linearizability::sequential_model::Model;
+use schism_checks::workload::Workload;
+use schism_models::workloads::{WorkloadModel, request_of, to_call};
 use schism_report::compare::find_tolerance;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::systems::{
-    AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ReconfigureFuture, ReconfigureRequest,
-    SystemProperties, SystemUnderTest,
+    AttemptFuture, AttemptResult, Cluster, OperationAttempt, ReconfigureFuture, ReconfigureRequest, SystemProperties,
+    SystemUnderTest,
 };
-use schism_run::{CompletedRun, ErrorClass, ModelChecker, RunError, RunOptions, RunTarget, System};
+use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, System};
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, RunSpec, SweepTolerance};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::{Host, SimStateAccess, lock};
-use schism_trace::kv::{self, Key};
+use schism_trace::HostId;
+use schism_trace::kv;
 use schism_trace::time::ScenarioTime;
-use schism_trace::{HostId, rng};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -86,17 +86,12 @@ impl<T: TestTarget, E: Debug + 'static> TestTarget for Result<T, E> {
     }
 }
 
-/// The last response for each client and scripted key.
-type LastResponses<O> = Mutex<BTreeMap<(u32, Key), <O as Model>::Ret>>;
-
 /// An adapter from a `Service` to the simulator's cluster interface.
 pub(crate) struct ServiceCluster<S: Service> {
     pub service: Arc<S>,
-    model: Arc<S::Model>,
-    calls: CallLog<S::Model>,
+    model: S::Model,
+    workload: Box<dyn Workload>,
     context: Rc<ServiceContext>,
-    last_responses: LastResponses<S::Model>,
-    final_reads: FinalReads,
     invalid_response: OnceLock<NodePanic>,
     /// The first panic in `call` or `check_invariants`.
     first_failure: OnceLock<NodePanic>,
@@ -104,90 +99,75 @@ pub(crate) struct ServiceCluster<S: Service> {
     final_failure: Mutex<Option<NodePanic>>,
 }
 
+/// The response to an operation.
+enum Acknowledgement {
+    KeyValue(kv::Response),
+    Call(Reply),
+}
+
 impl<S: Service> ServiceCluster<S> {
-    /// Returns the checker for the calls that this adapter records, or `None` if the key-value checker applies.
-    fn checker(&self, check: HistoryCheck<S::Model>) -> Option<Arc<dyn ModelChecker>> {
-        let model = self.model.clone();
-        let calls = self.calls.clone();
-        match check {
-            HistoryCheck::Linearizability if S::Model::IS_KEY_VALUE => None,
-            HistoryCheck::Linearizability => Some(Arc::new(LinearizabilityChecker { model, calls })),
-            HistoryCheck::Convergence(_, explain_read) => Some(Arc::new(ConvergenceChecker {
-                model,
-                explain_read,
-                calls,
-                final_reads: self.final_reads.clone(),
-            })),
-            HistoryCheck::Custom(checker) => Some(checker),
+    /// Returns the entries in the history for the request `op` of a scripted test: the operation that a script would have in
+    /// its place, and its call. `id` is the ID of the operation.
+    pub(crate) fn to_history_entry(&self, id: u32, op: <S::Model as Model>::Op) -> (kv::Op, Option<Call>) {
+        if S::Model::IS_KEY_VALUE {
+            let op = (&op as &dyn Any).downcast_ref();
+            return (*op.expect("the model should have the operations of a script"), None);
+        }
+
+        let call = to_call(&self.model, op);
+        let key = call.key;
+        let scripted = match call.access {
+            Access::Read => kv::Op::Get { key },
+            Access::Update | Access::ReadAndUpdate => kv::Op::Put { key, value: id.into() },
+        };
+        (scripted, Some(call))
+    }
+
+    /// Makes one attempt with the service's client.
+    async fn send(&self, attempt: &OperationAttempt<'_>) -> CallResult<Acknowledgement> {
+        let client = attempt.client;
+        let request = CallRequest {
+            node: client.sim_state().host_name(attempt.node),
+            client_id: attempt.client_id,
+            op: &attempt.command.op,
+            request_id: attempt.command.request_id,
+            timeout: attempt.timeout,
+        };
+
+        match attempt.call {
+            Some(call) => {
+                let result = self.service.send_call(client, request.with_op(call)).await;
+                result.map(Acknowledgement::Call)
+            }
+            None => {
+                let op = request_of::<S::Model>(request.op, None);
+                let result = self.service.call(client, request.with_op(op)).await;
+                result.map(|ret| Acknowledgement::KeyValue(self.model.to_kv_response(&ret)))
+            }
         }
     }
 
-    /// Returns the model operation for `attempt`. The operation is chosen once, before its first attempt.
-    fn model_operation(&self, attempt: &OperationAttempt<'_>) -> <S::Model as Model>::Op {
-        let new_record = || {
-            let op = &attempt.command.op;
-            let last = lock(&self.last_responses).get(&(attempt.client_id, op.key())).cloned();
-            CallRecord {
-                op: self.model.map_operation_after(op, last.as_ref()),
-                ret: None,
-            }
-        };
-
-        let mut calls = lock(&self.calls);
-        let record = calls.entry(attempt.operation).or_insert_with(new_record);
-        record.op.clone()
-    }
-
-    /// Registers an operation of a scripted test, and returns a key-value operation that represents it in the history.
-    /// The result has the same key as `op`, and is a get if `op` is a read.
-    pub(crate) fn register_operation(&self, operation: u32, op: <S::Model as Model>::Op) -> kv::Op {
-        let key = Key(self.model.key(&op) as u32);
-        let scripted = match (&op as &dyn Any).downcast_ref() {
-            Some(op) => *op,
-            None if self.model.is_read(&op) => kv::Op::Get { key },
-            None => kv::Op::Put {
-                key,
-                value: u64::from(operation),
-            },
-        };
-        lock(&self.calls).insert(operation, CallRecord { op, ret: None });
-        scripted
-    }
-
-    /// Returns the response to an operation, if there was one.
-    pub(crate) fn response(&self, operation: u32) -> Option<<S::Model as Model>::Ret> {
-        lock(&self.calls).get(&operation)?.ret.clone()
-    }
-
-    /// Makes one attempt with the service's client. A panic is caught here, because tokio would otherwise discard it.
-    async fn call(
-        &self,
-        client: &Host,
-        call: CallRequest<'_, <S::Model as Model>::Op>,
-    ) -> CallResult<<S::Model as Model>::Ret> {
-        match catch_future_panic(self.service.call(client, call)).await {
+    /// Like [`Self::send`]. A panic is caught here, because tokio would otherwise discard it.
+    async fn send_catching_panics(&self, attempt: &OperationAttempt<'_>) -> CallResult<Acknowledgement> {
+        match catch_future_panic(self.send(attempt)).await {
             Ok(result) => result,
             Err(panic) => {
                 self.first_failure
-                    .get_or_init(|| method_failure("call", client.scenario_time(), panic));
+                    .get_or_init(|| method_failure("call", attempt.client.scenario_time(), panic));
                 CallResult::Unknown
             }
         }
     }
 
-    /// Records and converts the result of an attempt.
-    fn convert_result(
-        &self,
-        attempt: &OperationAttempt<'_>,
-        result: CallResult<<S::Model as Model>::Ret>,
-    ) -> AttemptResult {
+    /// Converts the result of an attempt.
+    fn convert_result(&self, attempt: &OperationAttempt<'_>, result: CallResult<Acknowledgement>) -> AttemptResult {
         const UNKNOWN_TERM: u64 = 0;
 
         let find_host = |name: String| attempt.client.sim_state().host_by_name(&name);
         match result {
-            CallResult::Ok(ret) => self.record_response(attempt, ret, attempt.node, UNKNOWN_TERM),
+            CallResult::Ok(ret) => self.convert_acknowledgement(ret, attempt.node, UNKNOWN_TERM),
             CallResult::OkFrom { ret, node, term } => {
-                self.record_response(attempt, ret, find_host(node).unwrap_or(attempt.node), term)
+                self.convert_acknowledgement(ret, find_host(node).unwrap_or(attempt.node), term)
             }
             CallResult::Refused { leader_hint } => {
                 let hint = leader_hint.and_then(find_host);
@@ -207,45 +187,32 @@ impl<S: Service> ServiceCluster<S> {
         }
     }
 
-    /// Stores the model's response `ret` for the checker, and converts it to a key-value reply. For any other model,
-    /// that conversion loses information, so the result also has a hash of `ret`.
-    fn record_response(
-        &self,
-        attempt: &OperationAttempt<'_>,
-        ret: <S::Model as Model>::Ret,
-        acknowledged_by: HostId,
-        term: u64,
-    ) -> AttemptResult {
+    /// Converts a response that `node` has given in `term`.
+    fn convert_acknowledgement(&self, response: Acknowledgement, node: HostId, term: u64) -> AttemptResult {
         self.context.has_served.set(true);
 
-        let reply = ClientReply::Ok {
-            outcome: self.model.to_kv_response(&ret),
-            acknowledged_by,
-            term,
-        };
-        let result = if S::Model::IS_KEY_VALUE {
-            reply.into()
-        } else {
-            // Hash the debug text. Serializing the response would be slow, because generic code is compiled with the
-            // test, usually without optimization.
-            let hash = rng::hash_bytes(0, format!("{ret:?}").as_bytes());
-            AttemptResult { reply, hash }
-        };
-
-        lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
-
-        let mut calls = lock(&self.calls);
-        let record = calls
-            .get_mut(&attempt.operation)
-            .expect("an operation should be registered before it completes");
-        record.ret = Some(ret);
-        result
+        match response {
+            Acknowledgement::KeyValue(outcome) => AttemptResult::from(ClientReply::Ok {
+                outcome,
+                acknowledged_by: node,
+                term,
+            }),
+            Acknowledgement::Call(reply) => {
+                let ret = reply.value.get();
+                let outcome = ret.map_or(kv::Response::Done, |ret| self.model.to_kv_response(ret));
+                AttemptResult::from_call_reply(reply, outcome, node, term)
+            }
+        }
     }
 }
 
 impl<S: Service> Cluster for ServiceCluster<S> {
     fn properties(&self) -> SystemProperties {
         self.service.properties()
+    }
+
+    fn workload(&self) -> &dyn Workload {
+        &*self.workload
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
@@ -255,35 +222,9 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let client = attempt.client;
-            self.context.install(client);
-
-            let op = self.model_operation(&attempt);
-            let call = CallRequest {
-                node: client.sim_state().host_name(attempt.node),
-                client_id: attempt.client_id,
-                op: &op,
-                request_id: attempt.command.request_id,
-                timeout: attempt.timeout,
-            };
-
-            let response = tokio::time::timeout(attempt.timeout, self.call(client, call)).await;
+            self.context.install(attempt.client);
+            let response = tokio::time::timeout(attempt.timeout, self.send_catching_panics(&attempt)).await;
             self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
-        })
-    }
-
-    fn describe_operation(&self, operation: u32, op: kv::Op, outcome: Option<kv::Response>) -> Option<OperationText> {
-        if S::Model::IS_KEY_VALUE {
-            return self.service.describe_operation(op, outcome);
-        }
-
-        let calls = lock(&self.calls);
-        let CallRecord { op, ret } = calls.get(&operation)?;
-        let response = ret.as_ref().map(|ret| format!("{ret:?}"));
-        Some(OperationText {
-            key: self.model.key(op),
-            request: format!("{op:?}"),
-            response,
         })
     }
 
@@ -291,14 +232,12 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         self.invalid_response.get().cloned()
     }
 
-    fn is_idempotent(&self, operation: u32) -> bool {
-        lock(&self.calls)
-            .get(&operation)
-            .is_some_and(|record| self.service.is_idempotent(&record.op))
-    }
-
-    fn record_final_read(&self, operation: u32, node: HostId) {
-        lock(&self.final_reads).insert(operation, node);
+    fn is_idempotent(&self, operation: &Operation) -> bool {
+        match operation.call.as_deref() {
+            // The model was chosen at run time, so the service has no type for this request.
+            Some(_) if S::Model::IS_KEY_VALUE => !operation.is_update(),
+            call => self.service.is_idempotent(request_of::<S::Model>(&operation.op, call)),
+        }
     }
 
     fn check_invariants(&self, now: ScenarioTime) {
@@ -402,25 +341,21 @@ pub(crate) fn adapt_service<S: Service>(
     service: S,
     settings: &RunSettings,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
-    let model = Arc::new(service.model());
-    let consistency = service.consistency();
     assert_eq!(
         service.properties().consistency,
-        consistency.promise(),
+        service.consistency().promise(),
         "`properties` and `consistency` must agree"
     );
 
     let cluster = Arc::new(ServiceCluster {
+        model: service.model(),
+        workload: service.workload(),
         service: Arc::new(service),
-        model,
-        calls: CallLog::<S::Model>::default(),
         context: Rc::new(ServiceContext {
             layout: ClusterLayout::new(settings),
             has_served: false.into(),
             outputs: Default::default(),
         }),
-        last_responses: Mutex::default(),
-        final_reads: FinalReads::default(),
         invalid_response: OnceLock::new(),
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),
@@ -429,7 +364,6 @@ pub(crate) fn adapt_service<S: Service>(
     let target = RunTarget {
         name: name.to_owned(),
         cluster: cluster.clone(),
-        checker: cluster.checker(consistency.check),
     };
     (cluster, target)
 }

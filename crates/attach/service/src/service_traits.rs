@@ -1,14 +1,15 @@
 //! The traits that describe a user's service to the harness: its nodes, its client, and its model.
 
 use crate::consistency::Consistency;
+use schism_checks::history::{Call, Reply};
 use schism_checks::linearizability::sequential_model::Model;
+use schism_checks::workload::Workload;
+use schism_models::workloads::{WorkloadModel, to_reply};
 use schism_run::systems::{
-    ExecutorRequirement, Observability, OperationText, PromisedAvailability, SystemCapabilities, SystemProperties,
-    SystemUnderTest,
+    ExecutorRequirement, Observability, PromisedAvailability, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_sim::host::Host;
-use schism_trace::kv::{self, RequestId, Response};
-use std::fmt::Debug;
+use schism_trace::kv::RequestId;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -47,11 +48,25 @@ pub trait Service: SystemUnderTest + 'static {
         call: CallRequest<'_, <Self::Model as Model>::Op>,
     ) -> impl Future<Output = CallResult<<Self::Model as Model>::Ret>>;
 
-    /// Describes `op` and its `outcome` for reports, if the service encodes other operations, such as those of a lock,
-    /// in the key-value model and checks them with [`Consistency::with_checker`].
+    /// Returns the workload of the clients. A service whose model is known only at run time overrides this and
+    /// [`Service::send_call`].
     #[doc(hidden)]
-    fn describe_operation(&self, _op: kv::Op, _outcome: Option<Response>) -> Option<OperationText> {
-        None
+    fn workload(&self) -> Box<dyn Workload> {
+        self.consistency().workload(self.model())
+    }
+
+    /// Like [`Service::call`], for a request that [`Service::workload`] has made.
+    #[doc(hidden)]
+    fn send_call(&self, client: &Host, request: CallRequest<'_, Call>) -> impl Future<Output = CallResult<Reply>> {
+        async move {
+            let op = request
+                .op
+                .value
+                .get()
+                .expect("a request should have the type of its model");
+            let result = self.call(client, request.with_op(op)).await;
+            result.map(|ret| to_reply(&self.model(), ret))
+        }
     }
 
     /// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
@@ -95,49 +110,6 @@ pub trait Service: SystemUnderTest + 'static {
     fn check_final_state(&self) {}
 }
 
-/// A sequential model, together with a mapping from scripted key-value operations to the model's operations.
-///
-/// The other types in `schism::model` include built-in implementations.
-pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug> + 'static {
-    /// Maps a scripted operation to an operation of this model. Must be a pure function.
-    ///
-    /// A script consists of get, put, delete and CAS operations with unique values. For example, a queue could
-    /// interpret `put k1=7` as "enqueue 7 in queue 1". Every run also ends with gets: one per client, and one per key
-    /// and node.
-    fn map_operation(&self, op: &kv::Op) -> Self::Op;
-
-    /// Like [`WorkloadModel::map_operation`], but with access to the client's previous response.
-    ///
-    /// `last` is the client's most recent response for the same scripted key, if any. Use it, for example, to release a
-    /// lock with its token or to send the version that was last read. Called once per operation, before the first
-    /// attempt. The default implementation ignores `last`.
-    fn map_operation_after(&self, op: &kv::Op, _last: Option<&Self::Ret>) -> Self::Op {
-        self.map_operation(op)
-    }
-
-    /// Converts a response to its key-value equivalent. The default implementation returns `Response::Done`.
-    ///
-    /// Clients use the result to track the last value that they observed, which becomes the expected value of their
-    /// next scripted CAS.
-    fn to_kv_response(&self, _ret: &Self::Ret) -> Response {
-        Response::Done
-    }
-
-    /// Returns `false` for a response that a service could give to every request without violating the model, such as
-    /// "the lock is busy". A run in which all responses are of this kind fails the liveness check.
-    fn is_progress(&self, _ret: &Self::Ret) -> bool {
-        true
-    }
-
-    /// Whether a read removes what it returns, as in a queue. The final reads then continue for as long as
-    /// [`WorkloadModel::to_kv_response`] returns a value.
-    const READS_CONSUME: bool = false;
-
-    /// Whether this is the key-value model, for which faster and more precise checks exist.
-    #[doc(hidden)]
-    const IS_KEY_VALUE: bool = false;
-}
-
 /// The parameters of one attempt at an operation.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
@@ -152,6 +124,20 @@ pub struct CallRequest<'a, Op> {
     pub request_id: RequestId,
     /// The timeout for this attempt.
     pub timeout: Duration,
+}
+
+impl<'a, Op> CallRequest<'a, Op> {
+    /// Returns the same attempt with another form of its operation.
+    #[doc(hidden)]
+    pub fn with_op<T>(&self, op: &'a T) -> CallRequest<'a, T> {
+        CallRequest {
+            node: self.node,
+            client_id: self.client_id,
+            op,
+            request_id: self.request_id,
+            timeout: self.timeout,
+        }
+    }
 }
 
 /// The result of one attempt at an operation.
@@ -192,6 +178,22 @@ impl<Ret> CallResult<Ret> {
     pub fn refused() -> CallResult<Ret> {
         CallResult::Refused { leader_hint: None }
     }
+
+    /// Converts the value that the operation returned, if it took effect.
+    #[doc(hidden)]
+    pub fn map<T>(self, convert: impl FnOnce(Ret) -> T) -> CallResult<T> {
+        match self {
+            CallResult::Ok(ret) => CallResult::Ok(convert(ret)),
+            CallResult::OkFrom { ret, node, term } => CallResult::OkFrom {
+                ret: convert(ret),
+                node,
+                term,
+            },
+            CallResult::Refused { leader_hint } => CallResult::Refused { leader_hint },
+            CallResult::Unknown => CallResult::Unknown,
+            CallResult::Invalid(message) => CallResult::Invalid(message),
+        }
+    }
 }
 
 /// The error returned when a call is refused or its outcome is unknown.
@@ -227,7 +229,6 @@ pub fn default_properties<S: Service + ?Sized>(service: &S) -> SystemProperties 
         availability: PromisedAvailability::EventuallyWithMajority,
         needs_warm_up: service.needs_warm_up(),
         exposes_state: false,
-        reads_consume: S::Model::READS_CONSUME,
         has_unique_terms: true,
         must_fail_over: false,
         deduplicates_requests: false,

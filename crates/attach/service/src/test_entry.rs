@@ -62,11 +62,10 @@ impl TestSettings {
     ) {
         let name = self.qualified_name();
         let instantiate = move |settings: &RunSettings| {
-            let SystemInstance { cluster, checker } = factory(settings);
+            let SystemInstance { cluster } = factory(settings);
             let target = RunTarget {
                 name: name.clone(),
                 cluster,
-                checker,
             };
             Ok(TestInstance {
                 target,

@@ -1,8 +1,10 @@
-//! The `[protocol]` table of a key-value store with an HTTP interface.
+//! The `[protocol]` table of a store with an HTTP interface.
 
+use crate::clients::StoreRequest;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::InvalidUri;
 use hyper::{Method, Request, Response, Uri};
+use schism_checks::history::Access;
 use schism_linux::{PlaceholderError, Placeholders};
 use schism_trace::kv::Op;
 use serde::Deserialize;
@@ -13,10 +15,13 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HttpSpec {
-    pub(crate) get: RequestTemplate,
-    pub(crate) put: RequestTemplate,
+    pub(crate) get: Option<RequestTemplate>,
+    pub(crate) put: Option<RequestTemplate>,
     pub(crate) delete: Option<RequestTemplate>,
     pub(crate) cas: Option<RequestTemplate>,
+    /// The requests of any model other than the key-value store, by the name of their operation.
+    #[serde(default)]
+    pub(crate) operations: BTreeMap<String, RequestTemplate>,
     /// The responses which guarantee that a request had no effect and never will.
     #[serde(default)]
     pub(crate) refused: Vec<ResponseCondition>,
@@ -44,7 +49,7 @@ pub(crate) struct RequestTemplate {
     pub absent: Option<Vec<ResponseCondition>>,
     /// The responses to a compare-and-set that found another value. The default is 409 and 412.
     pub mismatch: Option<Vec<ResponseCondition>>,
-    /// The JSON pointer (RFC 6901) of the value in the response to a get. The default is the whole body.
+    /// The JSON pointer (RFC 6901) of the value in the response to a read. The default is the whole body.
     pub value: Option<String>,
     /// Whether a response without that field means that the key is absent. Otherwise the pointer must be wrong.
     #[serde(default)]
@@ -189,8 +194,18 @@ pub(crate) enum ResponseMeaning {
 /// it follows a request that has been processed.
 const REDIRECTS: [u16; 4] = [301, 302, 307, 308];
 
-/// Adds the placeholders of `op` to those of a node.
-pub(crate) fn with_operation(placeholders: Placeholders, op: Op) -> Placeholders {
+/// Adds the placeholders of `request` to those of a node.
+pub(crate) fn with_operation(placeholders: Placeholders, request: StoreRequest<'_>) -> Placeholders {
+    let op = match request {
+        StoreRequest::KeyValue(op) => op,
+        StoreRequest::Call(call) => {
+            return match &call.argument {
+                Some(argument) => placeholders.with("value", argument),
+                None => placeholders,
+            };
+        }
+    };
+
     let placeholders = placeholders.with("key", op.key());
     match op {
         Op::Get { .. } | Op::Delete { .. } => placeholders,
@@ -202,24 +217,28 @@ pub(crate) fn with_operation(placeholders: Placeholders, op: Op) -> Placeholders
 }
 
 impl HttpSpec {
-    /// Returns the template for `op`, if the store has that operation.
-    pub(crate) fn template(&self, op: Op) -> Option<&RequestTemplate> {
-        match op {
-            Op::Get { .. } => Some(&self.get),
-            Op::Put { .. } => Some(&self.put),
-            Op::Delete { .. } => self.delete.as_ref(),
+    /// Returns the template for `request`, if the store has that operation.
+    pub(crate) fn template(&self, request: StoreRequest<'_>) -> Option<&RequestTemplate> {
+        match request {
+            StoreRequest::KeyValue(Op::Get { .. }) => self.get.as_ref(),
+            StoreRequest::KeyValue(Op::Put { .. }) => self.put.as_ref(),
+            StoreRequest::KeyValue(Op::Delete { .. }) => self.delete.as_ref(),
             // A template cannot express that the key must be absent.
-            Op::Cas { expected, .. } => expected.and(self.cas.as_ref()),
+            StoreRequest::KeyValue(Op::Cas { expected, .. }) => expected.and(self.cas.as_ref()),
+            StoreRequest::Call(call) => self.operations.get(&call.kind),
         }
     }
 
-    /// Returns the texts of the request for `op`.
-    pub(crate) fn request<'a>(&'a self, template: &'a RequestTemplate, op: Op) -> RequestParts<'a> {
-        let (default_method, default_body) = match op {
-            Op::Get { .. } => ("GET", ""),
-            Op::Put { .. } => ("PUT", "{value}"),
-            Op::Delete { .. } => ("DELETE", ""),
-            Op::Cas { .. } => ("POST", "{value}"),
+    /// Returns the texts of `request`.
+    pub(crate) fn request<'a>(&'a self, template: &'a RequestTemplate, request: StoreRequest<'_>) -> RequestParts<'a> {
+        let (default_method, default_body) = match request {
+            StoreRequest::KeyValue(Op::Get { .. }) => ("GET", ""),
+            StoreRequest::KeyValue(Op::Put { .. }) => ("PUT", "{value}"),
+            StoreRequest::KeyValue(Op::Delete { .. }) => ("DELETE", ""),
+            StoreRequest::KeyValue(Op::Cas { .. }) => ("POST", "{value}"),
+            StoreRequest::Call(call) if call.access == Access::Read => ("GET", ""),
+            StoreRequest::Call(call) if call.argument.is_some() => ("POST", "{value}"),
+            StoreRequest::Call(_) => ("POST", ""),
         };
 
         // The names of headers are case-insensitive.
@@ -234,20 +253,15 @@ impl HttpSpec {
         }
     }
 
-    /// Returns the meaning of the `response` to `op`. A condition on the body takes precedence over a status code.
+    /// Returns the meaning of the `response` to `request`. A condition on the body takes precedence over a status code.
     pub(crate) fn classify(
         &self,
         template: &RequestTemplate,
-        op: Op,
+        request: StoreRequest<'_>,
         response: &Response<String>,
         placeholders: &Placeholders,
     ) -> ResponseMeaning {
-        // A read has no effect, whatever the error.
-        let unknown_or_refused = if op.is_write() {
-            ResponseMeaning::Unknown
-        } else {
-            ResponseMeaning::Refused
-        };
+        let unknown_or_refused = failure_meaning(request);
         let lists = [
             (template.absent.as_deref().unwrap_or_default(), ResponseMeaning::Absent),
             (
@@ -268,13 +282,21 @@ impl HttpSpec {
 
         first_match(|condition| matches!(condition, ResponseCondition::Body(_)))
             .or_else(|| first_match(|condition| matches!(condition, ResponseCondition::Status(_))))
-            .unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
+            .unwrap_or_else(|| template.default_meaning(request, response.status().as_u16()))
+    }
+}
+
+/// Returns the meaning of an error that says nothing about the outcome. A read has no effect, whatever the error.
+fn failure_meaning(request: StoreRequest<'_>) -> ResponseMeaning {
+    match request.access() {
+        Access::Read => ResponseMeaning::Refused,
+        Access::Update | Access::ReadAndUpdate => ResponseMeaning::Unknown,
     }
 }
 
 impl RequestTemplate {
     /// Returns the meaning of a response that meets no listed condition. Each list replaces its default status codes.
-    fn default_meaning(&self, op: Op, status: u16) -> ResponseMeaning {
+    fn default_meaning(&self, request: StoreRequest<'_>, status: u16) -> ResponseMeaning {
         if REDIRECTS.contains(&status) {
             return ResponseMeaning::Refused;
         }
@@ -284,11 +306,12 @@ impl RequestTemplate {
 
         let is_absent = self.absent.is_none() && status == 404;
         let is_mismatch = self.mismatch.is_none() && [409, 412].contains(&status);
-        match op {
-            Op::Get { .. } | Op::Delete { .. } | Op::Cas { .. } if is_absent => ResponseMeaning::Absent,
-            Op::Cas { .. } if is_mismatch => ResponseMeaning::Mismatch,
-            Op::Get { .. } => ResponseMeaning::Refused,
-            Op::Put { .. } | Op::Delete { .. } | Op::Cas { .. } => ResponseMeaning::Unknown,
+        let can_find_nothing =
+            request.access() != Access::Update || matches!(request, StoreRequest::KeyValue(Op::Delete { .. }));
+        match request {
+            _ if is_absent && can_find_nothing => ResponseMeaning::Absent,
+            StoreRequest::KeyValue(Op::Cas { .. }) if is_mismatch => ResponseMeaning::Mismatch,
+            _ => failure_meaning(request),
         }
     }
 }

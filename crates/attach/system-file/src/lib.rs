@@ -12,14 +12,12 @@
 // * `clients`: the HTTP, etcd, NATS and Redis clients, and adapters for other protocols.
 // * `simulated_hosts`: the sockets and adapters of those clients in a simulation.
 // * `role_monitor`: polls the roles and the readiness of the nodes.
-// * `queue_checker`: the checker for queues.
 
 pub mod clients;
 mod http_spec;
 mod members;
 pub mod operator;
 mod parse;
-mod queue_checker;
 pub mod role_monitor;
 mod service;
 mod simulated_hosts;

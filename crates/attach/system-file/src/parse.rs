@@ -2,11 +2,14 @@
 
 mod data_dir;
 mod hosts;
+mod model;
 
+use crate::clients::StoreRequest;
 use crate::http_spec::{BodyCondition, HttpSpec, RequestError, RequestParts, RequestTemplate, with_operation};
 use crate::operator::peer_parameters;
-use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, DataModel, SystemSpec};
+use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, SystemSpec};
 use schism_checks::CheckName;
+use schism_checks::history::Access;
 use schism_linux::{DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders};
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_scenario::stores::SYSTEM_FILES;
@@ -68,6 +71,7 @@ struct Fields {
     failover: Option<bool>,
     warm_up: Option<bool>,
     election_ms: Option<u64>,
+    convergence_ms: Option<u64>,
     #[serde(default)]
     assumptions: FaultAssumptions,
     #[serde(default)]
@@ -295,6 +299,8 @@ impl<'v, 'a> Parser<'v, 'a> {
             name: fields.name.unwrap_or_else(|| file_stem(self.document.file)),
             title: fields.title,
             protocol,
+            model: self.parse_model()?,
+            convergence: fields.convergence_ms.map(Duration::from_millis),
             version_command: fields.version_command,
             single_node: fields.single_node,
             expect: fields.expect,
@@ -353,11 +359,11 @@ impl<'v, 'a> Parser<'v, 'a> {
             .collect()
     }
 
-    /// Returns the `protocol` table without its `kind`.
+    /// Returns the `protocol` table without its `kind` and `model`.
     fn protocol_settings(&self) -> Value<'a> {
         let table = self.protocol();
         let settings = entries(Some(table))
-            .filter(|(key, _)| key.get_ref() != "kind")
+            .filter(|(key, _)| key.get_ref() != "kind" && key.get_ref() != "model")
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
         Spanned::new(table.span(), DeValue::Table(settings))
@@ -428,7 +434,8 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
 
         self.validate_tolerances()?;
-        self.validate_protocol(&spec.protocol, &placeholders)
+        self.validate_model(spec)?;
+        self.validate_protocol(spec, &placeholders)
     }
 
     fn validate_processes(&self, placeholders: &Placeholders) -> Checked {
@@ -458,15 +465,15 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    fn validate_protocol(&self, protocol: &ClientProtocol, placeholders: &Placeholders) -> Checked {
+    fn validate_protocol(&self, spec: &SystemSpec, placeholders: &Placeholders) -> Checked {
         let table = self.protocol();
         for name in ["port", "monitoring_port", "sentinel"] {
             self.check_range(table, name, 1, u16::MAX.into())?;
         }
         self.check_range(table, "lock_session_ms", 1, MAX_DURATION_MS)?;
 
-        match protocol {
-            ClientProtocol::Http(http) => self.validate_http(http, placeholders),
+        match &spec.protocol {
+            ClientProtocol::Http(http) => self.validate_http(http, spec, placeholders),
             ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => self.error_at(
                 table,
                 "lock_session_ms",
@@ -787,14 +794,6 @@ impl<'v, 'a> Parser<'v, 'a> {
     fn validate_adapter(&self, config: &AdapterConfig) -> Checked {
         let table = self.protocol();
         self.check_command(table)?;
-        if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
-            return self.error_at(
-                table,
-                "model",
-                "a queue has no locks",
-                "remove `model` or `lock_session_ms`",
-            );
-        }
 
         match config.directory.as_ref().filter(|directory| !directory.is_dir()) {
             Some(directory) => {
@@ -806,59 +805,70 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     /// Checks the HTTP protocol by expanding its templates for an example of each operation.
-    fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
+    fn validate_http(&self, http: &HttpSpec, spec: &SystemSpec, placeholders: &Placeholders) -> Checked {
         let key = Key(0);
-        let with_key = with_operation(placeholders.clone(), Op::Get { key });
+        let cas = Op::Cas {
+            key,
+            expected: Some(1),
+            new: 2,
+        };
+        let calls = spec.json_workload().map(|workload| workload.examples());
+        let examples: Vec<StoreRequest<'_>> = match &calls {
+            Some(calls) => calls.iter().map(StoreRequest::Call).collect(),
+            None => [Op::Get { key }, Op::Put { key, value: 1 }, Op::Delete { key }, cas]
+                .map(StoreRequest::KeyValue)
+                .into(),
+        };
+        self.check_http_operations(http, calls.as_deref())?;
 
         // These lists apply to all operations, so no operation may give their status codes another meaning.
+        let common_placeholders = match calls {
+            Some(_) => placeholders.clone(),
+            None => with_operation(placeholders.clone(), examples[0]),
+        };
         let mut common_statuses = Vec::new();
         for list in ["refused", "unknown"] {
-            self.check_conditions(self.protocol(), list, &with_key, &mut common_statuses)?;
+            self.check_conditions(self.protocol(), list, &common_placeholders, &mut common_statuses)?;
         }
 
-        let examples = [
-            Op::Get { key },
-            Op::Put { key, value: 1 },
-            Op::Delete { key },
-            Op::Cas {
-                key,
-                expected: Some(1),
-                new: 2,
-            },
-        ];
-        for op in examples {
-            let with_op = with_operation(placeholders.clone(), op);
-            self.validate_operation(http, op, &with_op, common_statuses.clone())?;
+        for request in examples {
+            let with_request = with_operation(placeholders.clone(), request);
+            self.validate_operation(http, request, &with_request, common_statuses.clone())?;
         }
         Ok(())
     }
 
-    /// Checks the table for operations like `op`, if there is one. `statuses` are the codes that already have a meaning.
+    /// Checks the table for requests like `request`, if there is one. `statuses` are the codes that already have a meaning.
     fn validate_operation(
         &self,
         http: &HttpSpec,
-        op: Op,
+        request: StoreRequest<'_>,
         placeholders: &Placeholders,
         mut statuses: Vec<u16>,
     ) -> Checked {
-        let (name, forbidden_fields): (&str, &[&str]) = match op {
-            Op::Get { .. } => ("get", &["mismatch"]),
-            Op::Put { .. } => ("put", &["absent", "mismatch", "value", "optional"]),
-            Op::Delete { .. } => ("delete", &["mismatch", "value", "optional"]),
-            Op::Cas { .. } => ("cas", &["value", "optional"]),
+        let forbidden_fields: &[&str] = match request {
+            StoreRequest::KeyValue(Op::Delete { .. }) => &["mismatch", "value", "optional"],
+            StoreRequest::KeyValue(Op::Cas { .. }) => &["value", "optional"],
+            _ if request.access() == Access::Update => &["absent", "mismatch", "value", "optional"],
+            _ => &["mismatch"],
         };
-        let Some(template) = http.template(op) else {
+        let Some(template) = http.template(request) else {
             return Ok(());
         };
-        let Some(table) = field(self.protocol(), name) else {
-            return Ok(());
-        };
+        let name = request.kind();
+        let parent = field(self.protocol(), "operations").unwrap_or(self.protocol());
+        let table = field(parent, name).expect("the template was parsed from this table");
 
-        self.reject_fields(table, forbidden_fields, &format!("a {name}"))?;
+        let article = if name.starts_with(['a', 'e', 'i', 'o', 'u']) {
+            "an"
+        } else {
+            "a"
+        };
+        self.reject_fields(table, forbidden_fields, &format!("{article} {name}"))?;
         for list in ["ok", "absent", "mismatch"] {
             self.check_conditions(table, list, placeholders, &mut statuses)?;
         }
-        self.validate_request(table, http, template, op, placeholders)
+        self.validate_request(table, http, template, request, placeholders)
     }
 
     /// Checks a list of conditions on responses. None of its status codes may be in `seen`, to which they are added.
@@ -955,19 +965,19 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(())
     }
 
-    /// Checks that `template` forms a request to a node that carries all arguments of `op`.
+    /// Checks that `template` forms a request to a node that carries all arguments of `request`.
     fn validate_request(
         &self,
         table: &Value<'_>,
         http: &HttpSpec,
         template: &RequestTemplate,
-        op: Op,
+        request: StoreRequest<'_>,
         placeholders: &Placeholders,
     ) -> Checked {
-        let parts = http.request(template, op);
+        let parts = http.request(template, request);
         self.check_request(table, self.protocol(), &parts, placeholders)?;
 
-        // Only the placeholders for the arguments of `op` are defined. Each must occur in the URL, body or headers.
+        // Only the placeholders for the arguments of `request` are defined. Each must occur in the URL, body or headers.
         let body = template.body.as_deref().unwrap_or("{value}");
         let mut request_text = format!("{}{body}", template.url);
         request_text.extend(parts.headers.iter().map(|(_, value)| value.as_str()));

@@ -1,16 +1,16 @@
 //! Runs a system file as a service. The programs of each node are simulated processes.
 
-use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
+use crate::clients::{LocalBoxFuture, StoreClient, StoreClients};
 use crate::members::Members;
 use crate::operator::{Operator, SetupPhase};
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
+use schism_checks::history::{Call, Reply};
+use schism_checks::workload::Workload;
 use schism_models::models::KeyValue;
 use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
-use schism_run::systems::{
-    Deployment, OperationText, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
-};
+use schism_run::systems::{Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest};
 use schism_run::{RunTarget, System, SystemError};
 use schism_scenario::stores::SYSTEM_FILES;
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, ScenarioError, is_system_file};
@@ -66,8 +66,8 @@ fn load_system(name: &str) -> Result<System, SystemError> {
             spec: spec.clone(),
             run: OnceCell::new(),
         };
-        let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, settings);
-        SystemInstance { cluster, checker }
+        let RunTarget { cluster, .. } = run_target_for_service(&spec.name, service, settings);
+        SystemInstance { cluster }
     };
 
     Ok(System::new(Box::leak(Box::new(SystemDescriptor {
@@ -213,6 +213,17 @@ impl SystemFile {
         }
     }
 
+    /// Calls `send` once the store client on the host `client` has started.
+    async fn with_clients<T>(&self, client: &Host, send: impl AsyncFnOnce(&StoreClients) -> T) -> T {
+        let clients = &self.run_state(client).clients;
+        let start = client.run_local::<ClientStart>();
+        start.complete(&clients.store, client).await;
+
+        let result = send(clients).await;
+        check_health(&*clients.store, client);
+        result
+    }
+
     /// Polls the status of a node until its host crashes.
     async fn monitor_node(&self, monitor: &RoleMonitor, host: &Host) {
         start_client(&*monitor.store, host).await;
@@ -239,7 +250,11 @@ impl Service for SystemFile {
     }
 
     fn consistency(&self) -> Consistency<KeyValue> {
-        clients::consistency(&self.spec.protocol)
+        self.spec.consistency()
+    }
+
+    fn workload(&self) -> Box<dyn Workload> {
+        self.spec.workload()
     }
 
     fn properties(&self) -> SystemProperties {
@@ -271,22 +286,18 @@ impl Service for SystemFile {
         }
     }
 
-    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
-        let clients = &self.run_state(client).clients;
-        let start = client.run_local::<ClientStart>();
-        start.complete(&clients.store, client).await;
+    async fn call(&self, client: &Host, request: CallRequest<'_, Op>) -> CallResult<Response> {
+        self.with_clients(client, async |clients| clients.call(client, request).await)
+            .await
+    }
 
-        let result = clients.call(client, call).await;
-        check_health(&*clients.store, client);
-        result
+    async fn send_call(&self, client: &Host, request: CallRequest<'_, Call>) -> CallResult<Reply> {
+        self.with_clients(client, async |clients| clients.send_call(client, request).await)
+            .await
     }
 
     fn is_idempotent(&self, op: &Op) -> bool {
-        clients::is_idempotent(&self.spec.protocol, op)
-    }
-
-    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-        clients::describe_operation(&self.spec.protocol, op, outcome)
+        !op.is_write()
     }
 }
 
@@ -304,7 +315,7 @@ impl SystemUnderTest for SystemFile {
     }
 
     fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(&self.spec.protocol, self.run.get().map(|run| &*run.clients.store), op)
+        self.run.get().map_or(op, |run| run.clients.adapt_operation(op))
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {

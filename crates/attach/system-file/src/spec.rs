@@ -1,11 +1,15 @@
 //! The contents of a system file.
 
+use crate::clients::SessionLockWorkload;
 use crate::http_spec::{HttpSpec, RequestParts, ResponseCondition};
+use schism_checks::workload::Workload;
+use schism_models::models::KeyValue;
+use schism_models::workloads::{JsonWorkload, NamedWorkload};
 use schism_run::systems::{
-    ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
+    ExecutorRequirement, Observability, PromisedAvailability, SystemCapabilities, SystemProperties,
 };
 use schism_scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
-use schism_service::{ClusterLayout, NodeSelection, PlaceholderDefinitions, Program};
+use schism_service::{ClusterLayout, Consistency, NodeSelection, PlaceholderDefinitions, Program};
 use schism_sim::host::operator_commands::ADD_MEMBER;
 use schism_trace::HostId;
 use serde::Deserialize;
@@ -24,6 +28,10 @@ pub struct SystemSpec {
     pub path: Option<PathBuf>,
     /// The client protocol.
     pub protocol: ClientProtocol,
+    /// The model, unless it is the key-value store or a lock with sessions.
+    pub(crate) model: Option<&'static NamedWorkload>,
+    /// The time in which the replicas converge, if the system promises only eventual consistency.
+    pub(crate) convergence: Option<Duration>,
     /// The command that prints the version. If it is empty, the first program is run with `--version`.
     pub version_command: Vec<String>,
     /// Whether the system is a single server, which requires a scenario with one node.
@@ -160,26 +168,12 @@ pub struct AdapterConfig {
     pub install: Option<String>,
     /// The working directory, relative to the system file. Defaults to the directory of that file.
     pub directory: Option<PathBuf>,
-    /// The data type, which determines the operations.
-    #[serde(default)]
-    pub model: DataModel,
     /// The lock session timeout, in milliseconds of inactivity. If set, clients acquire and release a single lock
     /// instead of reading and writing keys.
     pub lock_session_ms: Option<u64>,
     /// Settings that are passed to the adapter unchanged.
     #[serde(default)]
     pub settings: serde_json::Map<String, serde_json::Value>,
-}
-
-/// The data type that a store implements.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DataModel {
-    /// A key-value store that supports get, put, delete and compare-and-set.
-    #[default]
-    Kv,
-    /// One FIFO queue.
-    Queue,
 }
 
 impl ClientProtocol {
@@ -192,10 +186,6 @@ impl ClientProtocol {
             }
             ClientProtocol::Http(_) | ClientProtocol::Nats(_) | ClientProtocol::Redis(_) => None,
         }
-    }
-
-    pub(crate) fn is_queue(&self) -> bool {
-        matches!(self, ClientProtocol::Adapter(config) if config.model == DataModel::Queue)
     }
 
     /// Returns `true` if the client can ask a node whether it is the leader.
@@ -239,10 +229,41 @@ impl SystemSpec {
         self.protocol.reports_roles() && hosts.serving_nodes.as_ref().is_none_or(has_member)
     }
 
+    /// Returns the consistency that the system promises.
+    pub fn consistency(&self) -> Consistency<KeyValue> {
+        self.convergence
+            .map_or_else(Consistency::linearizable, Consistency::eventual)
+    }
+
+    /// Returns the workload of the clients, unless the system is a key-value store.
+    ///
+    /// # Panics
+    /// Panics if the model lacks the consistency, which validation rules out.
+    pub fn json_workload(&self) -> Option<Box<dyn JsonWorkload>> {
+        if self.protocol.lock_session().is_some() {
+            return Some(Box::new(SessionLockWorkload));
+        }
+
+        let model = self.model?;
+        let create = match self.convergence {
+            Some(_) => model.eventual.expect("the consistency was validated"),
+            None => model.linearizable,
+        };
+        Some(create())
+    }
+
+    /// Returns the workload of the clients.
+    pub fn workload(&self) -> Box<dyn Workload> {
+        match self.json_workload() {
+            Some(workload) => workload,
+            None => self.consistency().workload(KeyValue),
+        }
+    }
+
     /// Returns the properties of the system.
     pub fn properties(&self) -> SystemProperties {
         SystemProperties {
-            consistency: PromisedConsistency::Linearizable,
+            consistency: self.consistency().promise(),
             availability: if self.failover {
                 PromisedAvailability::WithMajority
             } else {
@@ -250,7 +271,6 @@ impl SystemSpec {
             },
             needs_warm_up: self.warm_up,
             exposes_state: false,
-            reads_consume: self.protocol.is_queue(),
             // etcd 3.4 reports the term of its last applied entry, and the epoch of Redis is that of a sentinel.
             has_unique_terms: matches!(self.protocol, ClientProtocol::Adapter(_)),
             must_fail_over: self.members_report_roles() && !self.single_node && self.failover,

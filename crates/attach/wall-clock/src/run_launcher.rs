@@ -10,6 +10,7 @@ use super::unsupported_faults;
 use schism_checks::CheckName;
 use schism_faults::message_chaos::MessageFault;
 use schism_faults::schedule::{FaultSubject, IneffectiveFault, Origin};
+use schism_models::workloads::restore_values;
 use schism_run::verdict::checks::check_run;
 use schism_run::{
     CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement, progress,
@@ -31,7 +32,7 @@ pub struct NamedStore {
 }
 
 impl NamedStore {
-    /// Returns the store's properties and checker, without any process.
+    /// Returns the store's properties and workload, without any process.
     pub(crate) fn target(&self, settings: &RunSettings) -> RunTarget {
         let store = RunningStore {
             spec: self.spec.clone(),
@@ -75,7 +76,7 @@ pub(crate) fn run_on_real_processes(
 
 /// Applies the checks of a simulated run to the supervisor's `output`, allowing for an overloaded machine.
 fn check_output(
-    output: SupervisorOutput,
+    mut output: SupervisorOutput,
     run_spec: &RunSpec,
     store: &NamedStore,
     options: &RunOptions,
@@ -104,6 +105,9 @@ fn check_output(
         ..SimOutput::default()
     };
 
+    if let Some(workload) = store.spec.json_workload() {
+        restore_values(&*workload, run_spec.seed, &mut output.history);
+    }
     let target = store.target(&run_spec.settings);
     let mut run = check_run(
         run_spec,

@@ -1,10 +1,12 @@
 //! A store whose nodes are already running, as its clients and the checks see it.
 
+use schism_checks::history::{Call, Reply};
+use schism_checks::workload::Workload;
 use schism_models::models::KeyValue;
-use schism_run::systems::{OperationText, SystemProperties, SystemUnderTest};
+use schism_run::systems::{SystemProperties, SystemUnderTest};
 use schism_service::{CallRequest, CallResult, Consistency, Service};
 use schism_sim::host::Host;
-use schism_system_file::clients::{self, StoreClients};
+use schism_system_file::clients::StoreClients;
 use schism_system_file::spec::SystemSpec;
 use schism_trace::kv::{Op, RequestId, Response};
 use std::collections::BTreeMap;
@@ -16,6 +18,12 @@ pub(crate) struct RunningStore {
     pub clients: Option<StoreClients>,
 }
 
+impl RunningStore {
+    fn running_clients(&self) -> &StoreClients {
+        self.clients.as_ref().expect("the run should not be over")
+    }
+}
+
 impl Service for RunningStore {
     type Model = KeyValue;
 
@@ -24,7 +32,11 @@ impl Service for RunningStore {
     }
 
     fn consistency(&self) -> Consistency<KeyValue> {
-        clients::consistency(&self.spec.protocol)
+        self.spec.consistency()
+    }
+
+    fn workload(&self) -> Box<dyn Workload> {
+        self.spec.workload()
     }
 
     fn properties(&self) -> SystemProperties {
@@ -35,20 +47,16 @@ impl Service for RunningStore {
         unreachable!("the supervisor starts the nodes")
     }
 
-    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
-        self.clients
-            .as_ref()
-            .expect("the run should not be over")
-            .call(client, call)
-            .await
+    async fn call(&self, client: &Host, request: CallRequest<'_, Op>) -> CallResult<Response> {
+        self.running_clients().call(client, request).await
+    }
+
+    async fn send_call(&self, client: &Host, request: CallRequest<'_, Call>) -> CallResult<Reply> {
+        self.running_clients().send_call(client, request).await
     }
 
     fn is_idempotent(&self, op: &Op) -> bool {
-        clients::is_idempotent(&self.spec.protocol, op)
-    }
-
-    fn describe_operation(&self, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-        clients::describe_operation(&self.spec.protocol, op, outcome)
+        !op.is_write()
     }
 }
 
@@ -72,10 +80,6 @@ impl SystemUnderTest for RunningStore {
     }
 
     fn adapt_operation(&self, op: Op) -> Op {
-        clients::adapt_operation(
-            &self.spec.protocol,
-            self.clients.as_ref().map(|clients| &*clients.store),
-            op,
-        )
+        self.clients.as_ref().map_or(op, |clients| clients.adapt_operation(op))
     }
 }

@@ -4,6 +4,7 @@
 //! Python and user namespaces.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+mod models;
 mod raft;
 mod recordings;
 mod service;
@@ -12,8 +13,12 @@ use schism_checks::CheckName::{self, *};
 use schism_checks::Verdict;
 use schism_run::{PropertyTable, RunError, RunOptions, RunTarget, execute_target};
 use serde_json::Value as Json;
+use std::path::Path;
 use std::process::ExitStatus;
+use strum::VariantArray;
 
+/// The directory of the programs and their system files.
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries");
 /// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
 const SEEDS: u64 = 8;
 /// A value that no client writes.
@@ -45,18 +50,20 @@ enum Kind {
     Raft,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, strum::VariantArray)]
 enum Model {
     KeyValue,
     Queue,
     Set,
     Lock,
+    Counter,
+    Log,
+    EventualSet,
+    EventualCounter,
 }
 
 impl Model {
-    const ALL: [Model; 4] = [Model::KeyValue, Model::Queue, Model::Lock, Model::Set];
-
-    /// Returns the systems that implement this model.
+    /// Returns the systems of this model that get every defect. `models` has a few defects for all the others.
     fn systems(self) -> &'static [Kind] {
         use Kind::*;
         match self {
@@ -70,7 +77,8 @@ impl Model {
             ],
             Model::Queue => &[SystemFile("queue"), InProcess],
             Model::Lock => &[SystemFile("lock"), InProcess],
-            Model::Set => &[NodeProgram("g-set")],
+            Model::EventualSet => &[NodeProgram("g-set")],
+            Model::Set | Model::Counter | Model::Log | Model::EventualCounter => &[InProcess],
         }
     }
 }
@@ -82,11 +90,25 @@ impl Defect {
     /// dropped item. A lock holds no values, and a grant that it loses is a double grant.
     fn models(self) -> &'static [Model] {
         match self {
-            Defect::None | Defect::DeadNode | Defect::Divergence | Defect::Crash | Defect::EmptyDisk => &Model::ALL,
+            Defect::None | Defect::DeadNode | Defect::Divergence | Defect::Crash | Defect::EmptyDisk => Model::VARIANTS,
             Defect::StaleRead | Defect::LostWrite => &[Model::KeyValue],
-            Defect::Garbage | Defect::AppliedTwice => &[Model::KeyValue, Model::Queue, Model::Set],
+            Defect::Garbage => &[Model::KeyValue, Model::Queue, Model::EventualSet],
+            Defect::AppliedTwice => &[
+                Model::KeyValue,
+                Model::Queue,
+                Model::EventualSet,
+                Model::Counter,
+                Model::Log,
+            ],
             Defect::DoubleGrant => &[Model::Lock],
-            Defect::DroppedItem => &[Model::Queue, Model::Set],
+            Defect::DroppedItem => &[
+                Model::Queue,
+                Model::Set,
+                Model::Counter,
+                Model::Log,
+                Model::EventualSet,
+                Model::EventualCounter,
+            ],
         }
     }
 
@@ -96,12 +118,13 @@ impl Defect {
             Defect::None => &[],
             Defect::StaleRead | Defect::LostWrite => &[Linearizability],
             Defect::Garbage => &[Linearizability, ValidResponse, Service],
-            Defect::AppliedTwice | Defect::DroppedItem => &[Linearizability, Service],
+            Defect::AppliedTwice => &[Linearizability, Service],
+            Defect::DroppedItem => &[Linearizability, LostWrite],
             Defect::DoubleGrant => &[Linearizability, LeaseExclusivity],
             Defect::DeadNode => &[Liveness, CatchUp, Convergence],
-            Defect::Divergence => &[Linearizability, LeaseExclusivity, Service, Convergence],
+            Defect::Divergence => &[Linearizability, LeaseExclusivity, Convergence],
             Defect::Crash => &[Panic],
-            Defect::EmptyDisk => &[Linearizability, LeaseExclusivity, Service, LogDurability],
+            Defect::EmptyDisk => &[Linearizability, LeaseExclusivity, LostWrite, LogDurability],
         }
     }
 }
@@ -139,7 +162,7 @@ fn sample_of_defects_is_detected() {
     assert_cells([
         Cell::new(Kind::SystemFile("http"), Model::KeyValue, Defect::DeadNode),
         Cell::new(Kind::SystemFile("kv"), Model::KeyValue, Defect::None),
-        Cell::new(Kind::NodeProgram("g-set"), Model::Set, Defect::DroppedItem),
+        Cell::new(Kind::NodeProgram("g-set"), Model::EventualSet, Defect::DroppedItem),
         Cell::new(Kind::InProcess, Model::Lock, Defect::None),
         Cell::new(Kind::InProcess, Model::Lock, Defect::DoubleGrant),
         Cell::new(Kind::Raft, Model::KeyValue, Defect::StaleRead),
@@ -150,7 +173,7 @@ fn sample_of_defects_is_detected() {
 #[ignore = "slow; run by `.ci/full canaries`"]
 fn every_system_passes_only_without_a_defect() {
     let mut cells = Vec::new();
-    for &defect in <Defect as strum::VariantArray>::VARIANTS {
+    for &defect in Defect::VARIANTS {
         for &model in defect.models() {
             cells.extend(model.systems().iter().map(|&kind| Cell::new(kind, model, defect)));
         }
@@ -201,19 +224,20 @@ fn run_cell(Cell { kind, model, defect }: Cell, seed: u64) -> Result<PropertyTab
         let run = execute_target(&spec, &target, &RunOptions::default())?;
         Ok(run.outcome.properties)
     };
+    let run_system = |system: String| run_command(Path::new(DIR), "service", &system, seed);
     match kind {
-        Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"), seed),
-        Kind::NodeProgram(name) => run_command(&format!("nodes/{name}:python3 -BES node.py {defect:?}"), seed),
+        Kind::SystemFile(name) => run_system(format!("{name}.toml:defect={defect:?}")),
+        Kind::NodeProgram(name) => run_system(format!("nodes/{name}:python3 -BES node.py {defect:?} {name}")),
         Kind::InProcess => run(service::create(&spec.settings, model, defect)),
         Kind::Raft => run(raft::create(&spec.settings, defect)),
     }
 }
 
-/// Runs `system` with the complete executable. Returns its properties, if they agree with the exit code.
-fn run_command(system: &str, seed: u64) -> Result<PropertyTable, CellError> {
+/// Runs `system` with the complete executable in `dir`. Returns its properties, if they agree with the exit code.
+fn run_command(dir: &Path, scenario: &str, system: &str, seed: u64) -> Result<PropertyTable, CellError> {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_schism"));
-    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries"));
-    command.args(["run", "service", "--system", system, "--no-record", "--format", "json"]);
+    command.current_dir(dir);
+    command.args(["run", scenario, "--system", system, "--no-record", "--format", "json"]);
     let output = command
         .env("SCHISM_SEED", seed.to_string())
         .env_remove("SCHISM_LOG")

@@ -1,13 +1,19 @@
-"""Serves the store in the node protocol, as `lin-kv` or `g-set`: `node.py DEFECT`."""
+"""Serves the store in lockstep or as a Maelstrom node: `node.py DEFECT SERVICE`."""
 
 import json
 import sys
 
 from store import Store
 
+defect, service = sys.argv[1:]
+
 
 def emit(**action):
-    print(json.dumps(action))
+    if "event" in event:
+        print(json.dumps(action))
+    elif "dest" in action:
+        # Maelstrom has only messages.
+        print(json.dumps({"src": event["dest"], **action}), flush=True)
 
 
 def save(key, value):
@@ -16,11 +22,12 @@ def save(key, value):
 
 def execute(body):
     kind, key = body["type"], str(body.get("key"))
-    if kind == "add":
-        store.execute("add", value=body["element"])
-    elif kind == "read":
-        return {"type": "read_ok", "value": store.execute("get" if "key" in body else "members", key)}
-    elif kind == "write":
+    if service != "lin-kv":
+        argument = body.get({"g-set": "element", "g-counter": "delta"}.get(service, "value"))
+        return {"type": kind + "_ok", "value": store.execute(kind, value=argument)}
+    if kind == "read":
+        return {"type": "read_ok", "value": store.execute("get", key)}
+    if kind == "write":
         store.execute("put", key, body["value"])
     elif store.execute("cas", key, body["to"], body["from"]) != body["from"]:
         return {"type": "error", "code": 22}
@@ -30,11 +37,13 @@ def execute(body):
 def execute_once(client, body):
     """Returns the response, which is saved because the network duplicates requests."""
     op, response = store.data.get(client, (-1, None))
-    if body["op"] > op:
+    # Maelstrom's requests have no `op`.
+    number = body.get("op", body["msg_id"])
+    if number > op:
         response = execute(body)
-        store.write(client, (body["op"], response))
+        store.write(client, (number, response))
         emit(sync=True)
-    return {**(response if body["op"] >= op else {"type": "error", "code": 13}), "in_reply_to": body["msg_id"]}
+    return {**(response if number >= op else {"type": "error", "code": 13}), "in_reply_to": body["msg_id"]}
 
 
 def receive(source, body):
@@ -52,9 +61,14 @@ def receive(source, body):
 
 
 for event in map(json.loads, sys.stdin):
-    if event["event"] == "init":
-        store = Store(event["body"]["node_id"], sys.argv[1], event["disk"], save)
-        emit(sync=True)
+    if event["body"]["type"] == "init":
+        store = Store(event["body"]["node_id"], defect, service, event.get("disk", {}), save)
+        if "event" in event:
+            store.clock = lambda: event["now_ms"] / 1000
+            emit(sync=True)
+        else:
+            emit(dest=event["src"], body={"type": "init_ok", "in_reply_to": event["body"]["msg_id"]})
     elif not store.is_dead:
         receive(event["src"], event["body"])
-    print('{"done":true}', flush=True)
+    if "event" in event:
+        print('{"done":true}', flush=True)

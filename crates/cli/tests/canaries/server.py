@@ -1,4 +1,4 @@
-"""Serves the store in one protocol: `server.py PROTOCOL NODE OWNER_ADDRESS DEFECT`."""
+"""Serves the store in one protocol: `server.py PROTOCOL NODE OWNER_ADDRESS DEFECT [MODEL]`."""
 
 import _thread
 import json
@@ -10,7 +10,7 @@ import time
 from adapter import PORT, send
 from store import Store
 
-protocol, node, owner, defect = sys.argv[1:]
+protocol, node, owner, defect, model = [*sys.argv[1:], "kv"][:5]
 
 
 def recover():
@@ -63,21 +63,41 @@ def serve_http(line, stream):
     return f"HTTP/1.1 {status} Status\r\nContent-Length: {len(body)}\r\n\r\n{body}"
 
 
+def redis_error(response):
+    return "-MASTERDOWN no link\r\n" if response["type"] == "fail" else "-ERR timeout\r\n"
+
+
+def redis_value(value):
+    if isinstance(value, list):
+        return f"*{len(value)}\r\n" + "".join(map(redis_value, value))
+    return "$-1\r\n" if value is None else f"${len(str(value))}\r\n{value}\r\n"
+
+
+def serve_redis_model(command, args):
+    if command in ("INCRBY", "SADD", "RPUSH"):
+        response = execute({"f": "add", "value": int(args[1])})
+    else:
+        response = execute({"f": {"GET": "read", "SMEMBERS": "read", "LRANGE": "read", "LPOP": "dequeue"}[command]})
+    return redis_value(response["value"]) if response["type"] == "ok" else redis_error(response)
+
+
 def serve_redis(line, stream):
     command, *args = [stream.read(int(stream.readline()[1:]) + 2)[:-2].decode() for _ in range(int(line[1:]))]
     if command == "ROLE":
         return "*1\r\n+master\r\n" if store.is_owner else "*1\r\n+slave\r\n"
     if command == "INFO":
         return "-ERR unknown command\r\n"
+    if model != "kv":
+        return serve_redis_model(command, args)
     key, expected, value = args[2:] if command == "EVAL" else (args[0], "", "".join(args[1:]))
     f = {"GET": "get", "SET": "put", "DEL": "delete", "EVAL": "cas"}[command]
     response = execute({"f": f, "key": key, "value": number(value), "expected": number(expected)})
     if response["type"] != "ok":
-        return "-MASTERDOWN no link\r\n" if response["type"] == "fail" else "-ERR timeout\r\n"
+        return redis_error(response)
     if f in ("put", "delete"):
         return "+OK\r\n"
     found = response["value"]
-    reply = "$-1\r\n" if found is None else f"${len(str(found))}\r\n{found}\r\n"
+    reply = redis_value(found)
     return f"*2\r\n:{int(found == number(expected))}\r\n{reply}" if f == "cas" else reply
 
 
@@ -97,7 +117,7 @@ def listen(port, serve):
 
 
 log, mutex = open("log", "a+b", buffering=0), _thread.allocate_lock()
-store = Store(node, defect, recover(), save)
+store = Store(node, defect, model, recover(), save)
 while store.is_dead:
     time.sleep(60)
 if protocol != "adapter":

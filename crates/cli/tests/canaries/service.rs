@@ -1,8 +1,10 @@
 //! A canary that runs in the test's process. n1 owns the data, and the other nodes redirect clients to it.
 
 use crate::{Defect, GARBAGE, PERIOD};
+use schism::model::ConvergentModel;
 use schism::prelude::*;
 use schism_run::RunTarget;
+use schism_run::systems::PromisedConsistency;
 use schism_scenario::RunSettings;
 use schism_service::run_target_for_service;
 use schism_sim::host::lock;
@@ -18,19 +20,23 @@ const LEASE: Duration = Duration::from_millis(1000);
 
 pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect) -> RunTarget {
     match model {
-        crate::Model::KeyValue => {
-            let canary = Canary::new(KeyValue, Store::execute_on_key, defect);
-            run_target_for_service("canary", canary, settings)
-        }
-        crate::Model::Queue => {
-            let canary = Canary::new(Queue, Store::execute_on_queue, defect);
-            run_target_for_service("canary", canary, settings)
-        }
+        crate::Model::KeyValue => Canary::new(KeyValue, Store::execute_on_key, defect).into_target(settings),
+        crate::Model::Queue => Canary::new(Queue, Store::execute_on_queue, defect).into_target(settings),
+        crate::Model::Log => Canary::new(Log, Store::execute_on_log, defect).into_target(settings),
+        crate::Model::Set => Canary::new(Set, Store::execute_on_set, defect).into_target(settings),
+        crate::Model::Counter => Canary::new(Counter, Store::execute_on_counter, defect).into_target(settings),
         crate::Model::Lock => {
-            let canary = Canary::new(Lock { lease: Some(LEASE) }, Store::execute_on_lock, defect);
-            run_target_for_service("canary", canary, settings)
+            let model = Lock { lease: Some(LEASE) };
+            Canary::new(model, Store::execute_on_lock, defect).into_target(settings)
         }
-        crate::Model::Set => unreachable!("only `node.py` implements the set"),
+        crate::Model::EventualSet => {
+            let canary = Canary::new(Set, Store::execute_on_set, defect);
+            canary.with_eventual_consistency().into_target(settings)
+        }
+        crate::Model::EventualCounter => {
+            let canary = Canary::new(Counter, Store::execute_on_counter, defect);
+            canary.with_eventual_consistency().into_target(settings)
+        }
     }
 }
 
@@ -76,15 +82,53 @@ impl Store {
         response
     }
 
+    fn push(&mut self, item: u64) {
+        if self.triggers(Defect::AppliedTwice) {
+            self.items.extend([item, item]);
+        } else if !self.triggers(Defect::DroppedItem) {
+            self.items.push_back(item);
+        }
+    }
+
     fn execute_on_queue(&mut self, op: QueueOp) -> QueueResponse {
         match op {
-            QueueOp::Dequeue if self.triggers(Defect::Garbage) => return QueueResponse::Item(GARBAGE),
-            QueueOp::Dequeue => return self.items.pop_front().map_or(QueueResponse::Empty, QueueResponse::Item),
-            QueueOp::Enqueue(_) if self.triggers(Defect::DroppedItem) => {}
-            QueueOp::Enqueue(item) if self.triggers(Defect::AppliedTwice) => self.items.extend([item, item]),
-            QueueOp::Enqueue(item) => self.items.push_back(item),
+            QueueOp::Dequeue if self.triggers(Defect::Garbage) => QueueResponse::Item(GARBAGE),
+            QueueOp::Dequeue => self.items.pop_front().map_or(QueueResponse::Empty, QueueResponse::Item),
+            QueueOp::Enqueue(item) => {
+                self.push(item);
+                QueueResponse::Enqueued
+            }
         }
-        QueueResponse::Enqueued
+    }
+
+    fn execute_on_log(&mut self, op: LogOp) -> LogResponse {
+        match op {
+            LogOp::Read { .. } => LogResponse::Records(self.items.clone().into()),
+            LogOp::Append(record) => {
+                self.push(record);
+                LogResponse::Appended(None)
+            }
+        }
+    }
+
+    fn execute_on_set(&mut self, op: SetOp) -> SetResponse {
+        match op {
+            SetOp::Read => SetResponse::Elements(self.items.clone().into()),
+            SetOp::Add(element) => {
+                self.push(element);
+                SetResponse::Added
+            }
+        }
+    }
+
+    fn execute_on_counter(&mut self, op: CounterOp) -> Option<u64> {
+        match op {
+            CounterOp::Read => Some(self.items.iter().sum()),
+            CounterOp::Add(amount) => {
+                self.push(amount);
+                None
+            }
+        }
     }
 
     fn execute_on_lock(&mut self, op: LockOp) -> LockResponse {
@@ -107,20 +151,39 @@ impl Store {
 
 struct Canary<M: Model> {
     model: M,
+    consistency: fn() -> Consistency<M>,
     execute: fn(&mut Store, M::Op) -> M::Ret,
     defect: Defect,
     /// The store of each node that has started.
     stores: Arc<Mutex<BTreeMap<String, Store>>>,
 }
 
-impl<M: Model> Canary<M> {
+impl<M: WorkloadModel> Canary<M> {
     fn new(model: M, execute: fn(&mut Store, M::Op) -> M::Ret, defect: Defect) -> Canary<M> {
         Canary {
             model,
+            consistency: Consistency::linearizable,
             execute,
             defect,
             stores: Arc::default(),
         }
+    }
+
+    fn with_eventual_consistency(self) -> Canary<M>
+    where
+        M: ConvergentModel,
+    {
+        Canary {
+            consistency: || Consistency::eventual(Duration::ZERO),
+            ..self
+        }
+    }
+
+    fn into_target(self, settings: &RunSettings) -> RunTarget
+    where
+        Self: Service,
+    {
+        run_target_for_service("canary", self, settings)
     }
 
     /// Gives `node` an empty store.
@@ -144,7 +207,11 @@ where
         self.model
     }
 
-    /// Serves one request per connection. Only n1 executes requests, unless the defect makes n3 do so too.
+    fn consistency(&self) -> Consistency<M> {
+        (self.consistency)()
+    }
+
+    /// Serves one request per connection. Only n1 has data, unless the defect gives n3 its own.
     async fn run_node(self: Arc<Self>, host: Host) {
         let name = host.name().to_owned();
         let defect = self.defect;
@@ -160,6 +227,9 @@ where
         }
 
         let is_owner = name == "n1" || (defect == Defect::Divergence && name == "n3");
+        // Every replica must answer its final reads, so these nodes use the data of n1 instead of redirecting.
+        let is_eventual = self.consistency().promise() != PromisedConsistency::Linearizable;
+        let owner = if is_owner { name.clone() } else { "n1".to_owned() };
         let listener = host.listen(PORT).unwrap();
         for connection_number in 1..=u32::MAX {
             let mut stream = listener.accept().await;
@@ -169,14 +239,15 @@ where
 
             let stores = self.stores.clone();
             let node = host.clone();
+            let owner = owner.clone();
             host.spawn(async move {
                 let Some(request) = read_line(&mut stream).await else {
                     return;
                 };
 
-                let response = if is_owner {
+                let response = if is_owner || is_eventual {
                     let mut stores = lock(&stores);
-                    let store = stores.get_mut(node.name()).unwrap();
+                    let store = stores.get_mut(&owner).unwrap();
                     store.now = node.now();
                     Some(execute(store, serde_json::from_str(&request).unwrap()))
                 } else {

@@ -1,4 +1,4 @@
-"""A store for keys, a queue, a set and a lock, with at most one planted defect.
+"""A store for every model, with at most one planted defect.
 
 n1 owns the data, and the other nodes forward requests to it. `server.py` and `node.py` add the network and the disk.
 
@@ -22,9 +22,10 @@ LEASE_MS = 1000
 
 
 class Store:
-    def __init__(self, node, defect, disk, save):
+    def __init__(self, node, defect, model, disk, save):
         """`disk` is a dictionary of the saved values, and `save(key, value)` makes one durable."""
-        self.node, self.defect, self.save = node, defect, save
+        self.node, self.defect, self.model, self.save = node, defect, model, save
+        self.clock = time.time
         self.data = {} if defect == "EmptyDisk" else disk
         self.previous, self.opportunities, self.requests = {}, 0, 0
         self.is_dead = defect == "DeadNode" and node == "n3" and "started" in disk
@@ -46,11 +47,13 @@ class Store:
         self.previous[key], self.data[key] = self.data.get(key), value
 
     def execute(self, f, key=None, value=None, expected=None, session=None, **_):
-        """Executes a request of the adapter protocol, or `add` or `members` for the set. Returns its `value`."""
+        """Executes a request of the adapter protocol. Returns its `value`."""
         if f in ("get", "put", "delete", "cas"):
             return self.execute_on_key(f, key, value, expected)
-        if f in ("enqueue", "add", "dequeue", "members"):
+        if f in ("enqueue", "add", "append", "dequeue", "read"):
             return self.execute_on_items(f, value)
+        if session is None:
+            return self.execute_on_fenced_lock(f, value)
         return self.execute_on_lock(f, session)
 
     def execute_on_key(self, f, key, value, expected):
@@ -67,8 +70,9 @@ class Store:
 
     def execute_on_items(self, f, value):
         items = self.data.get("items", [])
-        if f == "members":
-            return items + [GARBAGE] * self.triggers("Garbage")
+        if f == "read":
+            items = items + [GARBAGE] * self.triggers("Garbage")
+            return sum(items) if self.model.endswith("counter") else items
         if f == "dequeue" and items:
             self.write("items", items[1:])
             return GARBAGE if self.triggers("Garbage") else items[0]
@@ -76,9 +80,22 @@ class Store:
             self.write("items", items + [value] * (2 if self.triggers("AppliedTwice") else 1))
         return None
 
+    def execute_on_fenced_lock(self, f, value):
+        """`value` is the lease of an acquire in milliseconds, or the token of a release."""
+        token, expiry = self.data.get("fence") or (0, 0)
+        is_held = self.clock() < expiry
+        if f == "release":
+            if is_held and value == token:
+                self.write("fence", (token, 0))
+            return is_held and value == token
+        if is_held and not self.triggers("DoubleGrant"):
+            return False
+        self.write("fence", (token + 1, self.clock() + value / 1000))
+        return token + 1
+
     def execute_on_lock(self, f, session):
         holder, expiry = self.data.get("lock") or (None, 0)
-        now = time.time()
+        now = self.clock()
         is_granted = holder == session or f == "acquire" and (now > expiry or self.triggers("DoubleGrant"))
         if is_granted:
             self.write("lock", None if f in ("release", "close") else (session, now + LEASE_MS / 1000))

@@ -3,6 +3,7 @@
 //! Each check defines its own type, with the wording in `Display`. Checks also exist in other crates and in users'
 //! tests, so the types share a trait instead of an enum.
 
+use crate::history::Operation;
 use schism_trace::kv::Op;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
@@ -174,6 +175,23 @@ pub enum OperationNames {
 }
 
 impl OperationNames {
+    /// Returns the name of the request of `operation`.
+    pub fn kind(self, operation: &Operation) -> &str {
+        match (self, &operation.call, operation.op) {
+            (OperationNames::WriteRead, None, Op::Put { .. }) => "write",
+            (OperationNames::WriteRead, None, Op::Get { .. }) => "read",
+            _ => operation.kind(),
+        }
+    }
+
+    /// Describes the request of `operation`.
+    pub(crate) fn describe(self, operation: &Operation) -> String {
+        match &operation.call {
+            Some(call) => call.text.clone(),
+            None => self.format(operation.op),
+        }
+    }
+
     pub(crate) fn format(self, op: Op) -> String {
         match (self, op) {
             (OperationNames::WriteRead, Op::Put { key, value }) => format!("write {key}={value}"),

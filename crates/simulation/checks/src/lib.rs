@@ -7,6 +7,7 @@
 mod finding;
 pub mod history;
 pub mod linearizability;
+pub mod workload;
 
 // Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
 pub mod follower_catch_up;

@@ -8,7 +8,7 @@
 //! A lock need not be fair. If all writes are compare-and-sets, a rejection therefore counts once any has succeeded.
 
 use super::{Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
-use crate::history::{History, Operation};
+use crate::history::{Access, History, Operation};
 use schism_trace::kv::Op;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{HostSet, Trace};
@@ -135,10 +135,9 @@ fn progress_by_client(history: &History, since: ScenarioTime) -> BTreeMap<u32, C
 
 /// Returns the time from which `operation` counts as served, if it does.
 fn served_at(operation: &Operation, first_grant: Option<ScenarioTime>) -> Option<ScenarioTime> {
-    let is_get = matches!(operation.op, Op::Get { .. });
     if operation.outcome().is_none() {
         None
-    } else if is_get || operation.is_acknowledged_write() {
+    } else if operation.is_served() {
         Some(operation.end)
     } else {
         // A lock need not be fair, so a rejection counts once any client has been granted the lock.
@@ -146,14 +145,15 @@ fn served_at(operation: &Operation, first_grant: Option<ScenarioTime>) -> Option
     }
 }
 
-/// Returns the time of the first successful write from `since` on, if all of these writes are compare-and-sets.
+/// Returns the time of the first successful write from `since` on, if each of these writes depends on the state and so may
+/// be turned down.
 fn first_lock_grant(history: &History, since: ScenarioTime) -> Option<ScenarioTime> {
     let writes = history
         .operations
         .iter()
         .filter(|operation| operation.start >= since && operation.op.is_write());
-    let is_lock = writes.clone().all(|write| matches!(write.op, Op::Cas { .. }));
-    if !is_lock {
+    let are_all_conditional = writes.clone().all(|write| write.access() == Access::ReadAndUpdate);
+    if !are_all_conditional {
         return None;
     }
 
@@ -348,18 +348,18 @@ mod tests {
             put(CLIENT_0, 140..160),
             get(CLIENT_0, 120..130),
         ];
-        let timely_put = put(CLIENT_1, 120..130);
+        let timely_put = || put(CLIENT_1, 120..130);
         let with_client_0_served = |others: &[Operation]| [&served(CLIENT_0)[..], others].concat();
         let cases = [
-            ("only one kind", with_client_0_served(&[timely_put])),
+            ("only one kind", with_client_0_served(&[timely_put()])),
             ("late write", [&late_write[..], &served(CLIENT_1)].concat()),
             (
                 "unacknowledged get",
-                with_client_0_served(&[timely_put, timed_out(get(CLIENT_1, 120..130))]),
+                with_client_0_served(&[timely_put(), timed_out(get(CLIENT_1, 120..130))]),
             ),
             (
                 "before the fault ended",
-                with_client_0_served(&[timely_put, get(CLIENT_1, 99..130)]),
+                with_client_0_served(&[timely_put(), get(CLIENT_1, 99..130)]),
             ),
             ("client without operations", with_client_0_served(&[])),
         ];

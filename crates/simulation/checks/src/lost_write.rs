@@ -146,8 +146,8 @@ fn find_lost_writes(operations: &[&Operation], names: OperationNames) -> Vec<Los
     for (index, write) in writes.iter().enumerate() {
         if let Some(proof) = families.proof_of_loss(write) {
             lost.push(LostWrite {
-                write: **write,
-                proof: *proof,
+                write: (*write).clone(),
+                proof: proof.clone(),
                 is_overwritten: writes.get(index + 1).is_some_and(|next| next.end < proof.start),
                 names,
             });
@@ -157,14 +157,14 @@ fn find_lost_writes(operations: &[&Operation], names: OperationNames) -> Vec<Los
 }
 
 fn violation(finding: LostWrite) -> Violation {
-    let LostWrite { write, proof, .. } = finding;
+    let LostWrite { write, proof, .. } = &finding;
     let acknowledgers = [write, proof].map(|operation| operation.acknowledger());
     let certificate = Certificate {
-        finding: finding.into(),
         operations: vec![write.id, proof.id],
         nodes: acknowledgers.iter().flatten().map(|by| by.node).collect(),
         terms: acknowledgers.iter().flatten().map(|by| by.term).collect(),
         at: Some(proof.end),
+        finding: finding.into(),
         ..Certificate::default()
     };
     Violation {

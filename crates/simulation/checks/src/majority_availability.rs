@@ -11,8 +11,7 @@
 //! writes must each be served, so acknowledgements of one kind do not excuse requests of the other that keep failing.
 
 use super::{Certificate, CheckName, Finding, Seconds, Violation};
-use crate::history::{History, Operation};
-use schism_trace::kv::Op;
+use crate::history::{Access, History, Operation, Progress};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::time::Duration;
@@ -125,14 +124,14 @@ fn check_kind(
 }
 
 fn operations_of_kind(history: &History, kind: RequestKind) -> impl Iterator<Item = &Operation> {
-    // A cas that is rejected shows nothing about writes, unless there are no others, as for a lock.
-    let has_puts = history
+    // A write that is turned down shows nothing about writes, unless any may be, as with a lock.
+    let has_unconditional_writes = history
         .operations
         .iter()
-        .any(|operation| matches!(operation.op, Op::Put { .. }));
+        .any(|operation| operation.access() == Access::Update);
 
     history.operations.iter().filter(move |operation| match kind {
-        RequestKind::Write if has_puts && operation.outcome().is_some() => operation.is_acknowledged_write(),
+        RequestKind::Write if has_unconditional_writes && operation.progress() == Some(Progress::Contended) => false,
         RequestKind::Write => operation.op.is_write(),
         RequestKind::Read => !operation.op.is_write(),
         RequestKind::Any => true,
@@ -347,7 +346,7 @@ mod tests {
 
         let first = operation(REACHABLE_CLIENT, 14.5..14.6, ACKED);
         assert_eq!(
-            outage_despite(&[first]).unwrap().since,
+            outage_despite(std::slice::from_ref(&first)).unwrap().since,
             Some(ScenarioTime::from_millis(14600)),
             "13.4 s pass without another acknowledgement"
         );
@@ -375,7 +374,7 @@ mod tests {
                     value: u64::from(second),
                 },
                 status: write_status_at(second),
-                ..read
+                ..read.clone()
             };
             operations.extend([write, read]);
         }

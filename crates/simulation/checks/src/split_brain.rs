@@ -22,7 +22,7 @@ use super::happened_before::HappenedBefore;
 use super::leader_tenures::{self, LeaderOverlap, LeaderPair, LeaderTenure};
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
-use schism_trace::kv::{Key, Op, RequestId};
+use schism_trace::kv::{Key, RequestId};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
 use std::cell::LazyCell;
@@ -485,8 +485,8 @@ fn build_violation(conflict: Conflict, trace: &Trace, names: OperationNames) -> 
         node: ack.node,
         term: ack.term,
         client: ack.operation.client,
-        op: ack.operation.op,
-        names,
+        key: ack.operation.key(),
+        request: names.describe(ack.operation),
         time: Seconds(ack.time),
     };
     let finding = SplitBrain {
@@ -520,7 +520,7 @@ fn build_violation(conflict: Conflict, trace: &Trace, names: OperationNames) -> 
 #[error(
     "{first} and {second}; both acted as leader for {} from {since} to {until}, and neither knew of the other's \
      operation",
-    format_keys(.first.op.key(), .second.op.key())
+    format_keys(.first.key, .second.key)
 )]
 struct SplitBrain {
     first: LeaderWrite,
@@ -541,13 +541,13 @@ fn format_keys(first: Key, second: Key) -> String {
 
 /// One of the writes of a [`SplitBrain`].
 #[derive(Debug, thiserror::Error)]
-#[error("{node} (term {term}) acknowledged client {client}'s {} at {time}", .names.format(*.op))]
+#[error("{node} (term {term}) acknowledged client {client}'s {request} at {time}")]
 struct LeaderWrite {
     node: HostId,
     term: u64,
     client: u32,
-    op: Op,
-    names: OperationNames,
+    key: Key,
+    request: String,
     time: Seconds,
 }
 

@@ -33,8 +33,9 @@ pub use execute::{
 pub use generator::generate;
 pub use plan::RunPlan;
 pub use systems::registry::{System, SystemDescriptor, SystemError, SystemKind};
-pub use systems::target_and_checker::{ModelCheckResult, ModelChecker, RunOptions, RunTarget};
+pub use systems::run_target::{RunOptions, RunTarget};
 pub use verdict::inconclusive::{InconclusiveReason, UnmetRequirement};
+pub use verdict::key_value_workload::KeyValueWorkload;
 pub use verdict::outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, ServerMessages, SiteAvailability,
     WriteOutage,

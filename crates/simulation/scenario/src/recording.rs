@@ -5,6 +5,7 @@ use crate::recorded_inputs::RecordedInputs;
 use schism_checks::{CheckName, Verdict};
 use schism_trace::digest::Digest;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A run with all of its faults and operations listed, and its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct Recording {
     pub verdict: RecordedVerdict,
     /// The files that external programs read, and the machine on which they ran.
     pub inputs: RecordedInputs,
+    /// The request that was sent for each operation of the script, by ID, if the system is not a key-value store. A file
+    /// has them only as comments.
+    pub requests: BTreeMap<u32, String>,
 }
 
 impl Recording {
@@ -36,6 +40,7 @@ impl Recording {
             system: system.to_owned(),
             verdict,
             inputs: RecordedInputs::default(),
+            requests: BTreeMap::new(),
         }
     }
 }

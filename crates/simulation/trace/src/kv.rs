@@ -61,6 +61,17 @@ impl Op {
         }
     }
 
+    /// Returns the name of the operation, such as `put`.
+    #[doc(hidden)]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Op::Get { .. } => "get",
+            Op::Put { .. } => "put",
+            Op::Delete { .. } => "delete",
+            Op::Cas { .. } => "cas",
+        }
+    }
+
     /// Returns the same operation on `key`.
     #[doc(hidden)]
     pub fn with_key(self, key: Key) -> Op {

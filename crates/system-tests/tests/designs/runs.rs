@@ -18,7 +18,6 @@ pub(crate) fn run_cluster(scenario: &Scenario, name: &str, cluster: impl Cluster
     let target = RunTarget {
         name: name.to_owned(),
         cluster: Arc::new(cluster),
-        checker: None,
     };
     let spec = scenario.generate(seed).unwrap();
     execute_target(&spec, &target, &RunOptions::default()).unwrap()

@@ -42,7 +42,6 @@ fn applied_entries_are_no_evidence_for_the_rules_of_a_raft_log() {
     let target = RunTarget {
         name: "applying".to_owned(),
         cluster: cluster.into(),
-        checker: None,
     };
 
     let run = execute_target(&spec, &target, &RunOptions::default()).unwrap();

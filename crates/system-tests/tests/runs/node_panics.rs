@@ -63,7 +63,6 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
         let target = RunTarget {
             name: "raft".to_owned(),
             cluster: panicking.into(),
-            checker: None,
         };
         execute_target(&spec, &target, &RunOptions::default())
             .expect("the run should complete")

@@ -292,6 +292,7 @@ fn have_same_result(a: &Operation, b: &Operation) -> bool {
     CompletionStatus::from_operation(a) == CompletionStatus::from_operation(b)
         && a.outcome() == b.outcome()
         && a.op == b.op
+        && a.call == b.call
 }
 
 impl CompletionStatus {
@@ -306,7 +307,7 @@ impl CompletionStatus {
 
 impl ObservedResult {
     fn new(run: &CompletedRun, operation: &Operation) -> ObservedResult {
-        let request = run.requests.get(&operation.id);
+        let request = operation.call.as_ref().map(|call| &call.text);
         ObservedResult {
             system: run.outcome.system.clone(),
             op: operation.op,

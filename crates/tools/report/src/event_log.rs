@@ -248,7 +248,7 @@ impl<'a> AttemptFormatter<'a> {
     /// Adds an entry for the request of `attempt`, and one for its reply if it has one.
     fn add(&self, attempt: &AttemptRecord, operation: &Operation, log: &mut Vec<LogEntry>) {
         let node = attempt.node;
-        let mut request = format!("#{} {}", operation.id, self.run.describe_request(operation));
+        let mut request = format!("#{} {}", operation.id, operation.describe_request());
         if self.run.plan.is_probe(operation) && !is_warm_up(attempt) {
             request += " (probe)";
         }
@@ -281,14 +281,13 @@ impl<'a> AttemptFormatter<'a> {
     /// Returns the time and the description of the reply to `attempt`, unless the run ended first.
     fn describe_reply(&self, attempt: &AttemptRecord, operation: &Operation) -> Option<(ScenarioTime, String)> {
         let (reply, end) = attempt.reply?;
-        let text = attempt.describe_reply()?;
+        let text = attempt.describe_reply(operation)?;
 
         let text = match (reply, self.errors.get(&(operation.client, end))) {
-            (ClientReply::Ok { acknowledged_by, .. }, _) => match self.run.describe_model_response(operation) {
-                Some(response) => response.to_owned(),
-                None if acknowledged_by != attempt.node => format!("{text}, from {acknowledged_by}"),
-                None => text,
-            },
+            (ClientReply::Ok { acknowledged_by, .. }, _) if acknowledged_by != attempt.node => {
+                format!("{text:.200}, from {acknowledged_by}")
+            }
+            (ClientReply::Ok { .. }, _) => format!("{text:.200}"),
             // The errors of the warm-up all have time 0, so they cannot be attributed to their attempts.
             (_, Some(error)) if !is_warm_up(attempt) => format!("{text}: {error}"),
             _ => text,

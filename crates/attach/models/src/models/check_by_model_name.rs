@@ -1,11 +1,12 @@
 //! Checks events from a file against a model selected by name.
 
-use super::ConsistencyModel;
+use super::fallback_search::IndexedCall;
 use super::operation_intervals::OperationTimeline;
+use super::{ConsistencyModel, ConvergentModel, ReplicaCall, eventual_consistency};
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::SearchBudget;
-use schism_checks::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
+use schism_checks::linearizability::sequential_model::{Invocation, ModelVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use tiny_sort::stable::sort_by_key;
@@ -252,8 +253,14 @@ impl<'a> KeyEvents<'a> {
         (0..self.operations.len()).filter(|index| self.operations[*index].completion != CompletionType::Fail)
     }
 
-    /// Returns the final reads: the last operation of each process, if it was invoked after every update.
-    fn final_reads(&self) -> impl Iterator<Item = usize> {
+    /// Returns the final reads. These are the marked ones, if the history has any. Otherwise, it does not show when the
+    /// replicas should have converged, and each process's last operation counts if it was invoked after every update.
+    fn final_reads(&self) -> BTreeSet<usize> {
+        if self.history.marks_final_reads {
+            let indices = 0..self.operations.len();
+            return indices.filter(|index| self.operations[*index].is_final).collect();
+        }
+
         // An update that was not acknowledged counts with its invocation.
         let updates = (0..self.operations.len()).filter(|index| &*self.operations[*index].f != "read");
         let last_update_time = updates
@@ -272,27 +279,55 @@ impl<'a> KeyEvents<'a> {
         }
         last_by_process
             .into_values()
-            .filter(move |index| last_update_time.is_none_or(|time| self.start(*index) > time))
+            .filter(|index| last_update_time.is_none_or(|time| self.start(*index) > time))
+            .collect()
     }
 
-    /// Returns the verdict for [`ConsistencyModel::Eventual`]. `find_violation` receives the acknowledged final reads.
-    pub(crate) fn check_final_reads(
+    /// Returns the verdict for [`ConsistencyModel::Eventual`]. `calls` are the acknowledged reads, and the updates that may
+    /// have taken effect.
+    pub(crate) fn check_eventual<M: ConvergentModel>(
         &self,
-        find_violation: impl FnOnce(&[usize]) -> Option<ViolationEvidence>,
+        model: &M,
+        mut calls: Vec<IndexedCall<M::Op, M::Ret>>,
     ) -> ModelVerdict {
-        let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) =
-            self.final_reads().partition(|index| self.is_ok(*index));
+        sort_by_key(&mut calls, |call| call.at);
+        let final_reads = self.final_reads();
 
-        match (find_violation(&acknowledged), unanswered.first()) {
-            (Some(evidence), _) => ModelVerdict::Invalid(vec![evidence]),
-            (None, Some(index)) => ModelVerdict::Inconclusive(format!(
-                "the final read by {} was not acknowledged",
-                self.describe(*index)
-            )),
-            (None, None) if acknowledged.is_empty() => {
-                ModelVerdict::Inconclusive("no read was invoked after the last update".to_owned())
+        let mut history = Vec::new();
+        for call in &calls {
+            let span = &self.spans[call.at];
+            let invocation = Invocation {
+                client: span.client,
+                op: &call.op,
+                ret: call.ret.as_ref(),
+                start: span.start,
+                end: span.end,
+            };
+            history.push(ReplicaCall {
+                invocation,
+                node: None,
+                is_final_read: final_reads.contains(&call.at),
+            });
+        }
+
+        let place = |index: usize| self.location(calls[index].at);
+        if let Some((_, mut evidence)) = eventual_consistency::check(model, &history, &place) {
+            for index in &mut evidence.operations {
+                *index = calls[*index].at;
             }
-            (None, None) => ModelVerdict::Valid,
+            return ModelVerdict::Invalid(vec![evidence]);
+        }
+
+        let has_update = calls.iter().any(|call| !model.is_read(&call.op) && call.ret.is_some());
+        if let Some(index) = final_reads.iter().find(|index| !self.is_ok(**index)) {
+            let client = self.describe(*index);
+            ModelVerdict::Inconclusive(format!("the final read by {client} was not acknowledged"))
+        } else if final_reads.is_empty() {
+            ModelVerdict::Inconclusive("no read was invoked after the last update".to_owned())
+        } else if !has_update {
+            ModelVerdict::Inconclusive("no update was acknowledged".to_owned())
+        } else {
+            ModelVerdict::Valid
         }
     }
 

@@ -20,14 +20,14 @@ use super::check_by_model_name::{
     KeyEvents, NamedModel, are_read_results, has_distinct_adds, has_plain_acknowledgements, named,
 };
 use super::fallback_search::{self, IndexedCall};
-use super::operation_intervals::{OperationSpan, OperationTimeline};
+use super::operation_intervals::OperationTimeline;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 use tiny_sort::stable::{sort, sort_by_key};
 
 /// A model of a counter that starts at 0 and only increases.
@@ -102,7 +102,10 @@ fn to_signed(call: &Invocation<&CounterOp, &Option<u64>>) -> Option<Invocation<P
 
 /// A model of a counter that can also be decremented. It is checked by search, or for eventual consistency.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct PnCounter;
+pub struct PnCounter {
+    /// The least amount that the clients of a run add. It is at most 0, and does not affect the checks.
+    pub min_amount: i64,
+}
 
 /// A request to a [`PnCounter`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,49 +137,6 @@ impl Model for PnCounter {
 
     fn is_read(&self, op: &PnCounterOp) -> bool {
         *op == PnCounterOp::Read
-    }
-}
-
-impl PnCounter {
-    /// Checks eventual consistency, like Maelstrom's `pn-counter` workload.
-    ///
-    /// Every read must lie between the smallest and largest totals that the adds invoked so far can produce. Every
-    /// final read must equal the sum of all acknowledged adds and some subset of the indeterminate ones. Returns the
-    /// first violation of each rule. Time and memory grow with the number of distinct sums of indeterminate adds.
-    ///
-    /// See [`Set::check_eventual`](super::Set::check_eventual) for `final_reads`.
-    ///
-    /// # Panics
-    /// Panics if an index in `final_reads` is out of bounds.
-    pub fn check_eventual(
-        &self,
-        history: &[Invocation<PnCounterOp, Option<i64>>],
-        final_reads: &[(usize, String)],
-    ) -> Vec<ViolationEvidence> {
-        let timeline = OperationTimeline::new(history);
-        let counter = CounterHistory::from_typed(&timeline, history);
-        let out_of_range = counter.find_unreachable_total();
-
-        let (acknowledged, possible_totals) = counter.final_totals();
-        let note = if possible_totals.len() > 1 {
-            ", and indeterminate adds do not explain the difference"
-        } else {
-            ""
-        };
-        let lost = final_reads.iter().find_map(|(op_id, replica)| {
-            let sum = history[*op_id].ret.flatten()?;
-            if possible_totals.contains(&sum) {
-                return None;
-            }
-
-            let message = format!(
-                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {acknowledged}{note}",
-                timeline.describe_response(*op_id),
-            );
-            Some(ViolationEvidence::new(message, &[*op_id]))
-        });
-
-        out_of_range.into_iter().chain(lost).collect()
     }
 }
 
@@ -451,38 +411,6 @@ impl<'a> CounterHistory<'a> {
         (shifted.decide(budget) == ModelVerdict::Valid).then_some(first.amount)
     }
 
-    /// Finds a read whose total lies outside the range that the adds invoked so far can produce.
-    fn find_unreachable_total(&self) -> Option<ViolationEvidence> {
-        let BoundedRead { op_id, sum, min, max } = self
-            .bounds(ConsistencyModel::Eventual)
-            .find(|read| !read.is_within_bounds())?;
-
-        let bound = if sum > max {
-            format!("at most {max}")
-        } else {
-            format!("at least {min}")
-        };
-        let client = self.timeline.describe_response(op_id);
-        let message = format!("{client} read {sum}, but the counter must have been {bound}");
-        Some(ViolationEvidence::new(message, &[op_id]))
-    }
-
-    /// Returns the sum of the acknowledged adds, and every total that results if some of the other adds take effect
-    /// too.
-    fn final_totals(&self) -> (i64, BTreeSet<i64>) {
-        let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
-            self.adds.iter().partition(|add| self.timeline.is_ok(add.op_id));
-        let known = acknowledged.iter().map(|add| add.amount).fold(0, i64::saturating_add);
-
-        let mut sums = BTreeSet::new();
-        sums.insert(known);
-        for add in unknown {
-            let with_add: Vec<i64> = sums.iter().map(|sum| sum.saturating_add(add.amount)).collect();
-            sums.extend(with_add);
-        }
-        (known, sums)
-    }
-
     /// Returns whether the distinct sums of indeterminate adds could exceed the memory budget.
     fn has_too_many_sums(&self, budget: SearchBudget) -> bool {
         const BYTES_PER_SUM: u64 = 32;
@@ -494,29 +422,16 @@ impl<'a> CounterHistory<'a> {
         range.min(subsets) > budget.memory_bytes as u64 / BYTES_PER_SUM
     }
 
-    /// Checks the events with [`PnCounter::check_eventual`], unless its set of sums could exceed the memory budget.
+    /// Checks the events for eventual consistency, unless the distinct sums could exceed the memory budget.
     fn check_eventual(&self, events: &KeyEvents, budget: SearchBudget) -> ModelVerdict {
         if self.has_too_many_sums(budget) {
             return ModelVerdict::Inconclusive(fallback_search::BUDGET_EXHAUSTED.to_owned());
         }
 
-        // Every operation keeps its index, so one that added nothing becomes a read.
-        let to_invocation = |(op_id, span): (usize, &OperationSpan)| Invocation {
-            client: span.client,
-            op: amount_of(&self.adds, op_id).map_or(PnCounterOp::Read, PnCounterOp::Add),
-            ret: span.is_ok.then(|| amount_of(&self.reads, op_id)),
-            start: span.start,
-            end: span.end,
-        };
-        let history: Vec<_> = events.spans.iter().enumerate().map(to_invocation).collect();
-
-        events.check_final_reads(|final_reads| {
-            let final_reads: Vec<_> = final_reads
-                .iter()
-                .map(|op_id| (*op_id, events.location(*op_id)))
-                .collect();
-            PnCounter.check_eventual(&history, &final_reads).into_iter().next()
-        })
+        // The totals that adds return are ignored.
+        let mut counter = self.clone();
+        counter.reads.retain(|read| !self.returned_total(read.op_id));
+        events.check_eventual(&PnCounter::default(), counter.calls(ReturnedTotal::New))
     }
 
     /// Checks linearizability: first the bounds of each read, and then the order of the operations.
@@ -677,7 +592,8 @@ impl<'a> CounterHistory<'a> {
 
     /// Checks the history by search. If adds return totals, they may all be the new totals or all the previous ones.
     fn search(&self, budget: SearchBudget) -> ModelVerdict {
-        let check = |total| fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(total), budget);
+        let check =
+            |total| fallback_search::check_calls(&PnCounter::default(), self.timeline, &self.calls(total), budget);
 
         let verdict = check(ReturnedTotal::New);
         if self.adds_with_total.is_empty() || !matches!(verdict, ModelVerdict::Invalid(_)) {

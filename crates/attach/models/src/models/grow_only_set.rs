@@ -9,19 +9,22 @@
 //! By comparison, Jepsen's `set` checker examines only the last read, and `set-full` allows elements to appear late
 //! unless configured to require linearizability. Histories with repeated elements are left to the search.
 
-use super::ConsistencyModel;
 use super::check_by_model_name::{
     KeyEvents, NamedModel, are_read_results, has_acknowledged, has_distinct_adds, has_operation,
     has_plain_acknowledgements, named,
 };
+use super::convergent_models::{additions, check_subset, explain_set, to_set};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
+use super::{ConsistencyModel, ConvergentModel, Update};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::marker::PhantomData;
 use tiny_sort::stable::{sort, sort_by_key};
 
 /// A model of a grow-only set. A read returns all elements in any order.
@@ -97,87 +100,46 @@ impl Model for Set {
     }
 }
 
-#[doc(hidden)]
-impl Set {
-    /// Checks eventual consistency, like Maelstrom's `g-set` workload.
-    ///
-    /// A read must not contain an element twice, and must not contain an element whose add had not yet been invoked.
-    /// Every final read must contain all acknowledged elements. Returns the first violation of each rule.
-    ///
-    /// `history` must be in order of invocation. `final_reads` lists the reads that were made after the replicas had
-    /// time to converge. Each entry holds the read's index in `history` and the name of the replica that responded.
-    ///
-    /// # Panics
-    /// Panics if an index in `final_reads` is out of bounds.
-    pub fn check_eventual(
+/// A [`Set`] whose elements are the texts of values in a file. An operation is the element to add, or `None` for a read.
+struct TextSet<'a>(PhantomData<&'a str>);
+
+impl<'a> Model for TextSet<'a> {
+    type State = BTreeSet<&'a str>;
+    type Op = Option<&'a str>;
+    type Ret = Vec<&'a str>;
+
+    fn initial(&self) -> Self::State {
+        BTreeSet::new()
+    }
+
+    fn step(&self, set: &Self::State, op: &Self::Op, seen: Option<&Self::Ret>) -> Option<Self::State> {
+        let mut after = set.clone();
+        after.extend(op);
+        let is_legal = op.is_some() || seen.is_none_or(|seen| to_set(seen).is_ok_and(|seen| seen == *set));
+        is_legal.then_some(after)
+    }
+
+    fn is_read(&self, op: &Self::Op) -> bool {
+        op.is_none()
+    }
+}
+
+impl ConvergentModel for TextSet<'_> {
+    fn state_from_read(&self, seen: &Self::Ret) -> Result<Self::State, Box<dyn Error>> {
+        Ok(to_set(seen)?)
+    }
+
+    fn explain_state(
         &self,
-        history: &[Invocation<SetOp, SetResponse>],
-        final_reads: &[(usize, String)],
-    ) -> Vec<ViolationEvidence> {
-        let timeline = OperationTimeline::new(history);
-        let unexpected = find_unexpected_element(history, &timeline);
-
-        let lost = final_reads.iter().find_map(|(read, replica)| {
-            let elements: BTreeSet<u64> = elements_read(&history[*read]).iter().copied().collect();
-            let (element, add) =
-                adds(history).find(|(element, op_id)| timeline.is_ok(*op_id) && !elements.contains(element))?;
-
-            let writer = timeline.describe_response(add);
-            let reader = timeline.describe_response(*read);
-            let message = format!(
-                "element {element} was acknowledged to {writer}, but is missing from the final \
-                 read at {replica}, which was returned to {reader}"
-            );
-            Some(ViolationEvidence::new(message, &[add, *read]))
-        });
-
-        unexpected.into_iter().chain(lost).collect()
+        updates: &[Update<'_, Self::Op, Self::Ret>],
+        set: &Self::State,
+    ) -> Result<(), Box<dyn Error>> {
+        Ok(explain_set(additions(updates, |op| *op), set)?)
     }
-}
 
-/// Returns the element and the index of each add.
-fn adds(history: &[Invocation<SetOp, SetResponse>]) -> impl DoubleEndedIterator<Item = (u64, usize)> {
-    history.iter().enumerate().filter_map(|(op_id, call)| match call.op {
-        SetOp::Add(element) => Some((element, op_id)),
-        SetOp::Read => None,
-    })
-}
-
-fn elements_read(call: &Invocation<SetOp, SetResponse>) -> &[u64] {
-    match &call.ret {
-        Some(SetResponse::Elements(elements)) => elements,
-        _ => &[],
+    fn check_retained(&self, earlier: &Self::State, converged: &Self::State) -> Result<(), Box<dyn Error>> {
+        Ok(check_subset(earlier, converged)?)
     }
-}
-
-/// Finds a read that returned an element twice, or before any add of it was invoked.
-fn find_unexpected_element(
-    history: &[Invocation<SetOp, SetResponse>],
-    timeline: &OperationTimeline,
-) -> Option<ViolationEvidence> {
-    // Iterate in reverse so that the first add of each element wins.
-    let first_adds: BTreeMap<u64, usize> = adds(history).rev().collect();
-
-    for (op_id, call) in history.iter().enumerate() {
-        let mut distinct = BTreeSet::new();
-        for element in elements_read(call) {
-            let is_new = distinct.insert(*element);
-            let is_added = first_adds
-                .get(element)
-                .is_some_and(|add| timeline.start(*add) < timeline.end(op_id));
-            let anomaly = if !is_new {
-                " twice in one response"
-            } else if !is_added {
-                ", which no client had sent"
-            } else {
-                continue;
-            };
-
-            let message = format!("{} read {element}{anomaly}", timeline.describe_response(op_id));
-            return Some(ViolationEvidence::new(message, &[op_id]));
-        }
-    }
-    None
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
@@ -250,7 +212,7 @@ struct SetHistory<'a> {
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let set = SetHistory::from_events(events)?;
     Ok(match events.consistency {
-        ConsistencyModel::Eventual => events.check_final_reads(|final_reads| set.find_divergence(final_reads)),
+        ConsistencyModel::Eventual => set.check_eventual(events),
         _ => set.decide(budget),
     })
 }
@@ -337,38 +299,25 @@ impl<'a> SetHistory<'a> {
         }
     }
 
-    /// Finds a violation of eventual consistency. The rules are those of [`Set::check_eventual`].
-    fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
-        // Iterate in reverse so that the first add of each element wins.
-        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|add| (add.element, add.op_id)).collect();
-        if let Some(evidence) = self.find_duplicate().or_else(|| self.find_unexpected(&added)) {
-            return Some(evidence);
+    fn check_eventual(&self, events: &KeyEvents) -> ModelVerdict {
+        // The history may belong to a multiset.
+        if let Some(evidence) = self.find_duplicate() {
+            return ModelVerdict::Invalid(vec![evidence]);
         }
 
-        for read in &self.reads {
-            if let Some(evidence) = self.find_premature(read, &added) {
-                return Some(evidence);
-            }
-            if final_reads.contains(&read.op_id)
-                && let Some(evidence) = self.find_lost(read)
-            {
-                return Some(evidence);
-            }
-        }
-        None
-    }
+        let add = |add: &Add| IndexedCall {
+            at: add.op_id,
+            op: Some(self.element_name(add.element)),
+            ret: self.timeline.is_ok(add.op_id).then(Vec::new),
+        };
+        let read = |read: &Read| IndexedCall {
+            at: read.op_id,
+            op: None,
+            ret: Some(read.seen.iter().map(|element| self.element_name(*element)).collect()),
+        };
 
-    /// Finds an element of `read` whose add was invoked only after the read had completed.
-    fn find_premature(&self, read: &Read, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
-        let timeline = self.timeline;
-        let mut adds = read.seen.iter().map(|element| (*element, added[element]));
-        let (element, add) = adds.find(|(_, add)| timeline.end(read.op_id) < timeline.start(*add))?;
-
-        let reader = timeline.describe(read.op_id);
-        let name = self.element_name(element);
-        let writer = timeline.describe(add);
-        let message = format!("{reader} had read {name} before {writer} started to add it");
-        Some(ViolationEvidence::new(message, &[read.op_id, add]))
+        let calls = self.adds.iter().map(add).chain(self.reads.iter().map(read)).collect();
+        events.check_eventual(&TextSet(PhantomData), calls)
     }
 
     /// Returns the first acknowledged add whose element `read` lacks.
@@ -376,18 +325,6 @@ impl<'a> SetHistory<'a> {
         self.adds
             .iter()
             .find(|add| self.timeline.is_ok(add.op_id) && !read.contains(add.element))
-    }
-
-    /// Finds an acknowledged element that is missing from a final read.
-    fn find_lost(&self, read: &Read) -> Option<ViolationEvidence> {
-        let add = self.missing_add(read)?;
-
-        let reader = self.timeline.describe(read.op_id);
-        let name = self.element_name(add.element);
-        let writer = self.timeline.describe(add.op_id);
-        let message =
-            format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
-        Some(ViolationEvidence::new(message, &[add.op_id, read.op_id]))
     }
 
     /// Finds a read that contains an element twice.

@@ -2,7 +2,7 @@
 //!
 //! Each data type has one module with its typed [`Model`](schism_checks::Model), its specialized checker, and its parser for
 //! events from a file. The specialized checkers decide the histories that tests usually produce. The search in
-//! [`schism_checks::linearizability::sequential_model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also
+//! [`schism_checks::linearizability::sequential_model`] handles the rest, within its budget. A [`ConvergentModel`] can also
 //! be checked for eventual consistency.
 //!
 //! Check a typed history with [`check`](crate::check), and events from a file with a [`NamedModel`]. See [`MODELS`] and
@@ -12,7 +12,9 @@ mod append_only_log;
 mod check_by_model_name;
 pub(crate) mod check_typed_history;
 mod consistency_model;
+mod convergent_models;
 mod counter;
+pub(crate) mod eventual_consistency;
 mod fallback_search;
 mod fenced_lock;
 mod grow_only_set;
@@ -20,7 +22,7 @@ mod model_mismatch;
 mod mutex;
 mod operation_intervals;
 mod per_key;
-mod queue;
+pub(crate) mod queue;
 mod register;
 #[cfg(test)]
 mod tests;
@@ -30,6 +32,7 @@ pub use append_only_log::{Log, LogOp, LogResponse};
 pub use check_by_model_name::{KeyModelVerdict, NamedModel};
 pub use consistency_model::ConsistencyModel;
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
+pub use eventual_consistency::{ConvergentModel, ReplicaCall, Update};
 pub use fenced_lock::{Lock, LockOp, LockResponse, LockState};
 pub use grow_only_set::{Set, SetOp, SetResponse};
 pub use model_mismatch::find_model_mismatch;

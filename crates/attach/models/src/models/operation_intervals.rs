@@ -82,15 +82,6 @@ impl<'a> OperationTimeline<'a> {
         }
     }
 
-    /// Describes an operation by its client and response time, for example `client 3 at 1.209 s`.
-    pub(crate) fn describe_response(&self, at: usize) -> String {
-        format!(
-            "client {} at {}",
-            self.spans[at].client,
-            format_seconds(self.spans[at].end)
-        )
-    }
-
     pub(crate) fn is_ok(&self, at: usize) -> bool {
         self.spans[at].is_ok
     }

@@ -3,18 +3,23 @@
 
 use super::ClusterState;
 use super::abbreviation::abbreviate;
+use super::call_messages::CallMessages;
+use super::lin_kv_messages;
 use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
-use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, ResponseError};
+use super::response_error::ResponseError;
+use schism_checks::history::{Call, Reply};
+use schism_checks::workload::Workload;
+use schism_run::KeyValueWorkload;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::systems::{AttemptResult, OperationAttempt};
 use schism_sim::host::{SimStateAccess, lock};
-use schism_trace::kv::Response;
-use schism_trace::{HostId, MessageKind};
+use schism_trace::MessageKind;
+use schism_trace::kv::{Op, Response};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use tokio::sync::oneshot;
 
 /// The error codes that guarantee that the operation did not and will not take effect.
@@ -22,50 +27,41 @@ const DEFINITE_ERROR_CODES: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 /// The definite errors after which a retry, possibly at another node, may succeed.
 const RETRYABLE_ERROR_CODES: [u64; 4] = [1, 11, 14, 30];
 
-/// Sends the client requests of a run and records their responses.
+/// Sends the client requests of a run and interprets their responses.
 pub(crate) struct RequestTracker {
-    workload: Arc<dyn NodeWorkload>,
-    state: Mutex<TrackerState>,
+    /// The messages of the service, or `None` for `lin-kv`.
+    messages: Option<CallMessages>,
+    /// The last message ID used by each client.
+    last_msg_ids: Mutex<BTreeMap<u32, u64>>,
 }
 
-#[derive(Default)]
-struct TrackerState {
-    /// The last message ID used by each client.
-    last_msg_ids: BTreeMap<u32, u64>,
-    /// Requests and responses by operation ID.
-    exchanges: BTreeMap<u32, RequestExchange>,
+/// A request, in the terms of its service.
+#[derive(Clone, Copy)]
+enum Request<'a> {
+    KeyValue(Op),
+    Call(&'a Call, &'a CallMessages),
 }
 
 impl RequestTracker {
     /// Creates a tracker with no requests.
-    pub(crate) fn new(workload: Arc<dyn NodeWorkload>) -> RequestTracker {
+    pub(crate) fn new(messages: Option<CallMessages>) -> RequestTracker {
         RequestTracker {
-            workload,
-            state: Mutex::default(),
+            messages,
+            last_msg_ids: Mutex::default(),
         }
     }
 
     /// Returns the workload that generates the requests.
-    pub(crate) fn workload(&self) -> &dyn NodeWorkload {
-        &*self.workload
+    pub(crate) fn workload(&self) -> &dyn Workload {
+        match &self.messages {
+            Some(messages) => &*messages.workload,
+            None => &KeyValueWorkload,
+        }
     }
 
     /// Returns `true` if a client has attempted an operation.
     pub(crate) fn has_started(&self) -> bool {
-        !lock(&self.state).exchanges.is_empty()
-    }
-
-    /// Returns `true` if the operation is safe to execute twice.
-    pub(crate) fn is_idempotent(&self, operation: u32) -> bool {
-        lock(&self.state)
-            .exchanges
-            .get(&operation)
-            .is_some_and(|exchange| self.workload.is_idempotent(&exchange.request))
-    }
-
-    /// Returns the requests and responses so far, by operation ID in the history.
-    pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
-        lock(&self.state).exchanges.clone()
+        !lock(&self.last_msg_ids).is_empty()
     }
 
     /// Sends one request to a node and waits for the response until the attempt times out.
@@ -73,12 +69,11 @@ impl RequestTracker {
         let sim_state = attempt.client.sim_state();
         let client = attempt.client.id();
         let node = attempt.node;
-        let invocation = ClientInvocation {
-            client: attempt.client_id,
-            operation: attempt.operation,
-            op: attempt.command.op,
+        let msg_id = self.next_msg_id(attempt.client_id);
+        let request = match attempt.call.zip(self.messages.as_ref()) {
+            Some((call, messages)) => Request::Call(call, messages),
+            None => Request::KeyValue(attempt.command.op),
         };
-        let (msg_id, body) = self.register_attempt(invocation);
 
         let network = sim_state.network();
         if sim_state.is_down(node) && network.is_link_open(client, node) && network.is_link_open(node, client) {
@@ -87,14 +82,14 @@ impl RequestTracker {
             return ClientReply::Refused { hint: None }.into();
         }
 
-        let request = request_envelope(cluster, &attempt, msg_id, body);
-        let request_type = request.header.kind.clone();
-        let response_rx = send_request(cluster, &attempt, msg_id, request);
+        let envelope = request_envelope(cluster, &attempt, msg_id, request.encode());
+        let request_type = envelope.header.kind.clone();
+        let response_rx = send_request(cluster, &attempt, msg_id, envelope);
         let Ok(Ok(response)) = tokio::time::timeout(attempt.timeout, response_rx).await else {
             return ClientReply::Unknown.into();
         };
 
-        match self.interpret_response(invocation, response.responder, &response.envelope) {
+        match request.interpret_response(&request_type, &response.envelope) {
             Ok(outcome) => outcome.into_result(cluster, &response),
             Err(reason) => {
                 let message = format!(
@@ -109,62 +104,50 @@ impl RequestTracker {
         }
     }
 
-    /// Registers an attempt and returns a fresh message ID and the request body. All attempts at an operation use the
-    /// same body.
-    fn register_attempt(&self, invocation: ClientInvocation) -> (u64, Value) {
-        let mut state = lock(&self.state);
-        let msg_id = state.last_msg_ids.entry(invocation.client).or_default();
+    fn next_msg_id(&self, client: u32) -> u64 {
+        let mut last_msg_ids = lock(&self.last_msg_ids);
+        let msg_id = last_msg_ids.entry(client).or_default();
         *msg_id += 1;
-        let msg_id = *msg_id;
+        *msg_id
+    }
+}
 
-        let exchange = state.exchanges.entry(invocation.operation);
-        let exchange = exchange.or_insert_with(|| RequestExchange {
-            request: self.workload.request(invocation),
-            outcome: None,
-            response: None,
-        });
-        (msg_id, exchange.request.clone())
+impl Request<'_> {
+    fn encode(self) -> Value {
+        match self {
+            Request::KeyValue(op) => lin_kv_messages::encode(op),
+            Request::Call(call, messages) => messages.encode(call),
+        }
     }
 
-    /// Interprets a response and stores its outcome with the operation, or returns the reason why it is invalid.
-    fn interpret_response(
-        &self,
-        invocation: ClientInvocation,
-        responder: HostId,
-        envelope: &Envelope,
-    ) -> Result<AttemptOutcome, ResponseError> {
+    /// Interprets the response to this request, which has `request_type`, or returns the reason why it is invalid.
+    fn interpret_response(self, request_type: &str, envelope: &Envelope) -> Result<AttemptOutcome, ResponseError> {
         let kind = envelope.header.kind.as_str();
         let text = envelope.body.get();
         let body: Value = serde_json::from_str(text).map_err(|error| ResponseError::Json(error.to_string()))?;
-        let mut state = lock(&self.state);
-        let exchange = state
-            .exchanges
-            .get_mut(&invocation.operation)
-            .ok_or(ResponseError::UnknownRequest)?;
 
         if kind == "error" {
             // Maelstrom's Go library omits code 0, a timeout.
             let code = body["code"].as_u64().unwrap_or(0);
 
-            // To the workload, some errors complete the operation, such as the read of a missing key.
-            exchange.outcome = self.workload.parse_error(invocation, code, &body)?;
-            return Ok(match exchange.outcome {
-                Some(response) => AttemptOutcome::Completed(response),
-                None => classify_error(code, &body),
-            });
+            // In `lin-kv`, some errors complete the operation, such as the read of a missing key.
+            if let Request::KeyValue(op) = self
+                && let Some(response) = lin_kv_messages::decode_error(op, code, &body)?
+            {
+                return Ok(AttemptOutcome::Completed(response));
+            }
+            return Ok(classify_error(code, &body));
         }
 
-        let request_type = exchange.request_type();
         if kind.strip_suffix("_ok") != Some(request_type) {
             return Err(ResponseError::WrongType {
                 request_type: request_type.to_owned(),
             });
         }
-
-        let response = self.workload.parse_response(invocation, &exchange.request, &body)?;
-        exchange.outcome = Some(response);
-        exchange.response = Some((responder, text.into()));
-        Ok(AttemptOutcome::Completed(response))
+        match self {
+            Request::KeyValue(op) => lin_kv_messages::decode(op, &body).map(AttemptOutcome::Completed),
+            Request::Call(call, messages) => messages.decode(call, text).map(AttemptOutcome::Replied),
+        }
     }
 }
 
@@ -226,8 +209,10 @@ fn send_request(
 /// The outcome of an attempt, as indicated by the node's response.
 #[derive(Debug, PartialEq)]
 enum AttemptOutcome {
-    /// The operation completed with this response.
+    /// The operation of a key-value store completed with this response.
     Completed(Response),
+    /// The call of another service completed with this response.
+    Replied(Reply),
     /// The operation did not take effect, but a retry may succeed. Carries an optional leader hint.
     Retry(Option<String>),
     /// The operation definitely failed and must not be retried.
@@ -246,7 +231,11 @@ impl AttemptOutcome {
                     term: response.term,
                 },
                 hash: schism_trace::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
+                call_reply: None,
             },
+            AttemptOutcome::Replied(reply) => {
+                AttemptResult::from_call_reply(reply, Response::Done, response.responder, response.term)
+            }
             AttemptOutcome::Retry(leader) => {
                 let hint = leader.and_then(|name| cluster.router.node_by_name(&name));
                 ClientReply::Refused { hint }.into()
@@ -259,25 +248,15 @@ impl AttemptOutcome {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lin_kv_workload::LinKvWorkload;
     use super::*;
-    use schism_trace::kv::{Key, Op};
+    use schism_trace::kv::Key;
 
     #[test]
     fn error_codes_are_classified_as_in_maelstrom() {
-        let requests = RequestTracker::new(Arc::new(LinKvWorkload));
-        let invocation = ClientInvocation {
-            client: 1,
-            operation: 5,
-            op: Op::Put { key: Key(3), value: 1 },
-        };
-        let (msg_id, _) = requests.register_attempt(invocation);
-        assert_eq!(msg_id, 1);
-
-        let responder = HostId(1);
+        let request = Request::KeyValue(Op::Put { key: Key(3), value: 1 });
         let parse_reply = |body: &str| {
             let envelope = Envelope::new("n1", "c1", &serde_json::from_str(body).unwrap());
-            requests.interpret_response(invocation, responder, &envelope)
+            request.interpret_response("write", &envelope)
         };
         let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
 
@@ -306,10 +285,6 @@ mod tests {
         assert_eq!(
             parse_reply(r#"{"type":"write_ok"}"#),
             Ok(AttemptOutcome::Completed(Response::Done))
-        );
-        assert_eq!(
-            requests.exchanges()[&invocation.operation].response,
-            Some((responder, r#"{"type":"write_ok"}"#.into()))
         );
     }
 }

@@ -4,7 +4,7 @@
 //! The services are reachable from every node regardless of partitions. Their messages have the latency of a link
 //! within a data centre and are subject to per-message faults. All nondeterministic choices are derived from the seed.
 
-use super::lin_kv_workload::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
+use super::lin_kv_messages::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 use super::output_parser::Envelope;
 use schism_trace::rng;
 use serde_json::{Value, json};

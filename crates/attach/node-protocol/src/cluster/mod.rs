@@ -11,19 +11,18 @@
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
 //! * `message_router`, `outbox`: delivery of incoming messages and routing of outgoing messages.
-//! * `workload_trait`, `lin_kv_workload`, `client_requests`: generation of client requests and interpretation of the
-//!   responses.
-//! * `request_coverage`: the requests that a run left untested.
+//! * `client_requests`, `lin_kv_messages`, `call_messages`, `response_error`: the requests of clients, and their responses.
 //! * `maelstrom_services`: Maelstrom's built-in services.
 //! * `determinism_check`: checks that a node responds identically to the same events.
 
 pub(crate) mod abbreviation;
+pub(crate) mod call_messages;
 mod client_requests;
 mod determinism_check;
 pub(crate) mod error;
 pub(crate) mod event_journal;
 mod interruptible_pipe;
-pub(crate) mod lin_kv_workload;
+mod lin_kv_messages;
 mod lockstep_node;
 pub(crate) mod lockstep_process;
 mod maelstrom_node;
@@ -38,10 +37,10 @@ mod outbox;
 pub(crate) mod output_parser;
 pub(crate) mod process_group;
 mod raft_report;
-mod request_coverage;
+mod response_error;
 mod stderr_capture;
-pub(crate) mod workload_trait;
 
+use crate::workloads;
 use client_requests::RequestTracker;
 use determinism_check::NodeTranscript;
 use error::{NodeError, ProgramError};
@@ -52,24 +51,24 @@ use message_router::MessageRouter;
 use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
+use schism_checks::history::Operation;
+use schism_checks::workload::Workload;
 use schism_run::systems::{
-    AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
-    PromisedAvailability, PromisedConsistency, RoleNames, SystemCapabilities, SystemProperties, SystemUnderTest,
+    AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, PromisedAvailability,
+    PromisedConsistency, RoleNames, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::HostId;
-use schism_trace::kv::{Op, Response};
+use schism_trace::kv::Op;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
 
 /// The time that Maelstrom allows gossiping replicas to converge after the last fault.
 const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 
-/// A cluster whose nodes are external processes. Clones share the same state.
-#[derive(Clone)]
+/// A cluster whose nodes are external processes.
 pub(crate) struct NodesCluster {
     shared: Arc<ClusterState>,
 }
@@ -89,8 +88,6 @@ pub(crate) struct ClusterState {
     role_names: Mutex<RoleNames>,
     /// The Raft log that each node last reported.
     raft_logs: Mutex<BTreeMap<HostId, ReportedLog>>,
-    /// The node that each final read is meant for, by operation ID.
-    final_reads: Mutex<BTreeMap<u32, HostId>>,
     /// The reason why the run was aborted, if it was.
     abort_reason: Mutex<Option<String>>,
     /// The events to replay after the run for the determinism check.
@@ -102,10 +99,9 @@ pub(crate) struct ClusterState {
 }
 
 impl NodesCluster {
-    /// Creates a cluster whose nodes run `program` and whose clients run `workload`.
+    /// Creates a cluster whose nodes run `program`.
     pub(crate) fn new(
         program: &'static NodeProgram,
-        workload: Arc<dyn NodeWorkload>,
         deployment: &Deployment,
         journal: Option<EventJournal>,
     ) -> NodesCluster {
@@ -113,11 +109,10 @@ impl NodesCluster {
             program,
             deployment: deployment.clone(),
             router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
-            requests: RequestTracker::new(workload),
+            requests: RequestTracker::new(workloads::find_messages(program.service)),
             leaders: Mutex::default(),
             role_names: Mutex::new(RoleNames::LeaderAndFollower),
             raft_logs: Mutex::default(),
-            final_reads: Mutex::default(),
             abort_reason: Mutex::default(),
             transcript: Mutex::default(),
             journal,
@@ -126,52 +121,6 @@ impl NodesCluster {
         NodesCluster {
             shared: Arc::new(shared),
         }
-    }
-
-    /// Returns the requests and responses so far, by operation ID in the history.
-    pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
-        self.shared.requests.exchanges()
-    }
-
-    /// Returns the name of the node that answered each final read, by operation ID.
-    pub(crate) fn final_reads(&self) -> BTreeMap<u32, String> {
-        self.answered_final_reads()
-            .into_iter()
-            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
-            .collect()
-    }
-
-    /// Returns the operation ID of the last final read that was sent to each node that answered none, and its name.
-    pub(crate) fn unanswered_final_reads(&self) -> Vec<(u32, String)> {
-        let answered = self.answered_final_reads();
-        let exchanges = self.exchanges();
-        let reads = lock(&self.shared.final_reads);
-
-        let unanswered = reads
-            .iter()
-            .filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
-        let last_reads: BTreeMap<HostId, u32> = unanswered.map(|(read, node)| (*node, *read)).collect();
-        last_reads
-            .into_iter()
-            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
-            .collect()
-    }
-
-    /// Returns the operation ID of the last final read that each node answered.
-    fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
-        let exchanges = self.exchanges();
-        let reads = lock(&self.shared.final_reads);
-        let is_answered = |read: &u32| exchanges.get(read).is_some_and(|exchange| exchange.outcome.is_some());
-        reads
-            .iter()
-            .filter(|(read, _)| is_answered(read))
-            .map(|(read, node)| (*node, *read))
-            .collect()
-    }
-
-    /// Returns the nodes that have reported being leader, by term.
-    pub(crate) fn leaders(&self) -> BTreeMap<u64, BTreeSet<HostId>> {
-        lock(&self.shared.leaders).clone()
     }
 }
 
@@ -188,7 +137,7 @@ impl ClusterState {
     }
 
     fn promised_consistency(&self) -> PromisedConsistency {
-        if !self.requests.workload().is_eventually_consistent() {
+        if !self.program.service.is_eventually_consistent() {
             return PromisedConsistency::Linearizable;
         }
 
@@ -241,7 +190,6 @@ impl Cluster for NodesCluster {
             availability: PromisedAvailability::EventuallyWithMajority,
             needs_warm_up: false,
             exposes_state: false,
-            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: false,
@@ -254,6 +202,10 @@ impl Cluster for NodesCluster {
             election_timeout: None,
             max_round_trip: None,
         }
+    }
+
+    fn workload(&self) -> &dyn Workload {
+        self.shared.requests.workload()
     }
 
     fn role_names(&self) -> RoleNames {
@@ -277,31 +229,9 @@ impl Cluster for NodesCluster {
         Box::pin(self.shared.requests.attempt(&self.shared, attempt))
     }
 
-    fn describe_operation(&self, operation: u32, op: Op, _: Option<Response>) -> Option<OperationText> {
-        let op = self.adapt_operation(op);
-        let request = self.shared.requests.workload().request(ClientInvocation {
-            client: 0,
-            operation,
-            op,
-        });
-        // The `from` of a cas is chosen during the run.
-        if request["type"] == "cas" {
-            return None;
-        }
-
-        Some(OperationText {
-            key: op.key().0.into(),
-            request: request.to_string(),
-            response: None,
-        })
-    }
-
-    fn is_idempotent(&self, operation: u32) -> bool {
-        self.shared.requests.is_idempotent(operation)
-    }
-
-    fn record_final_read(&self, operation: u32, node: HostId) {
-        lock(&self.shared.final_reads).insert(operation, node);
+    /// Maelstrom sends each update once, so a node need not recognize a retry.
+    fn is_idempotent(&self, operation: &Operation) -> bool {
+        !operation.is_update() || !self.shared.program.service.stores_data()
     }
 
     fn external_failure(&self) -> Option<String> {
@@ -322,25 +252,15 @@ impl Cluster for NodesCluster {
     }
 
     fn find_untested(&self) -> Vec<String> {
-        let cluster = &self.shared;
-        let mut untested = request_coverage::find_unsuccessful_requests(&self.exchanges());
+        let pending_setup = lock(&self.shared.pending_setup);
+        let Some((node, request)) = pending_setup.first_key_value() else {
+            return Vec::new();
+        };
 
-        if let Some((node, request)) = lock(&cluster.pending_setup).first_key_value() {
-            let node = cluster.router.describe_node(*node);
-            untested.push(format!(
-                "{node} did not respond to `{request}` with `{request}_ok` and `in_reply_to`"
-            ));
-        }
-
-        if cluster.requests.workload().is_eventually_consistent() {
-            let reads = self.answered_final_reads();
-            // A client reads the nodes in order, and does not get past one that does not respond.
-            if let Some(unread) = cluster.deployment.nodes().find(|node| !reads.contains_key(node)) {
-                let node = cluster.router.describe_node(unread);
-                untested.push(format!("convergence was not checked: {node} answered no final `read`"));
-            }
-        }
-        untested
+        let node = self.shared.router.describe_node(*node);
+        vec![format!(
+            "{node} did not respond to `{request}` with `{request}_ok` and `in_reply_to`"
+        )]
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::{lockstep_process, maelstrom_process};
 use schism_run::SystemError;
-use schism_trace::kv::{Key, Op};
+use schism_trace::kv::Op;
 use serde::{Deserialize, Serialize};
 
-/// The service that the nodes implement, which determines the client requests and how the responses are checked. Names
-/// and messages follow Maelstrom's `doc/workloads.md`.
+/// The service that the nodes implement, which determines the client requests and how the responses are checked. Those
+/// that Maelstrom has follow its `doc/workloads.md`.
 #[derive(
     Debug,
     Clone,
@@ -42,6 +42,16 @@ pub enum NodeService {
     PnCounter,
     /// Leaders report their term, and each term has at most one leader. This is not a Maelstrom workload.
     Leader,
+    /// A linearizable counter with `add` and `read`.
+    Counter,
+    /// A linearizable grow-only set with `add` and `read`.
+    Set,
+    /// A linearizable log with `append` and `read`.
+    Log,
+    /// A linearizable first-in, first-out queue with `enqueue` and `dequeue`.
+    Queue,
+    /// A linearizable lock with `acquire` and `release`, a lease and fencing tokens.
+    Lock,
 }
 
 #[doc(hidden)]
@@ -49,6 +59,16 @@ impl NodeService {
     /// Returns the name used in files and on the command line.
     pub fn name(self) -> &'static str {
         self.into()
+    }
+
+    /// Returns `true` if reads may be stale until the replicas have converged.
+    pub(crate) fn is_eventually_consistent(self) -> bool {
+        matches!(self, Self::Broadcast | Self::GSet | Self::GCounter | Self::PnCounter)
+    }
+
+    /// Returns `true` if a request can change what later ones return.
+    pub(crate) fn stores_data(self) -> bool {
+        !matches!(self, Self::Echo | Self::UniqueIds | Self::Leader)
     }
 
     /// Returns the names of all services.
@@ -125,18 +145,11 @@ fn to_maelstrom_operation(op: Op) -> Op {
 impl NodeProgram {
     /// Returns the operation that clients perform in place of `op`, so that the history records what the nodes receive.
     pub(crate) fn adapt_operation(&self, op: Op) -> Op {
-        let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
-        let op = if is_maelstrom { with_small_value(op) } else { op };
-
-        // Only the key-value store has keys, and more than one kind of update.
-        if self.service != NodeService::LinKv {
-            return match op.written_value() {
-                Some(value) => Op::Put { key: Key(0), value },
-                None => Op::Get { key: Key(0) },
-            };
+        match (self.protocol, self.service) {
+            (NodeProtocol::Lockstep, _) => op,
+            (NodeProtocol::Maelstrom, NodeService::LinKv) => to_maelstrom_operation(with_small_value(op)),
+            (NodeProtocol::Maelstrom, _) => with_small_value(op),
         }
-
-        if is_maelstrom { to_maelstrom_operation(op) } else { op }
     }
 
     /// Checks that the program can be started on this machine and does not exit immediately.

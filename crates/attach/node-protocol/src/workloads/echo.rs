@@ -1,38 +1,50 @@
 //! The `echo` workload: every response must contain the value that was sent.
 
-use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism_trace::kv::Response;
-use serde_json::{Value, json};
+use super::{describe_client, results, service_violation, to_report};
+use schism_checks::CheckName;
+use schism_checks::history::{Access, Call, Reply};
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::workload::{HistoryInput, HistoryReport, ScriptedOperation, Workload};
+use schism_models::workloads::JsonWorkload;
+use serde_json::Value;
 
-/// The `echo` workload and its checker.
 pub(crate) struct EchoWorkload;
 
-impl NodeWorkload for EchoWorkload {
-    fn request(&self, invocation: ClientInvocation) -> Value {
-        json!({ "type": "echo", "echo": format!("Please echo {}", invocation.operation) })
+fn echo(number: u32) -> Call {
+    let text = format!("Please echo {number}");
+    Call::new("echo", Access::ReadAndUpdate, Some(text.into()))
+}
+
+impl Workload for EchoWorkload {
+    fn property(&self) -> CheckName {
+        CheckName::Service
     }
 
-    fn is_idempotent(&self, _: &Value) -> bool {
-        true
+    fn request(&self, operation: ScriptedOperation<'_>) -> Option<Call> {
+        Some(echo(operation.id))
     }
 
-    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, ResponseError> {
-        response_field::<Value>(response, "echo").map(|_| Response::Done)
+    fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
+        let violation = results(input.history).find_map(|(operation, echoed)| {
+            let sent = operation.call.as_ref()?.argument.as_deref()?;
+            if sent == echoed {
+                return None;
+            }
+            let message = format!("{} sent {sent} but received {echoed}", describe_client(operation));
+            Some(service_violation(message, &[operation]))
+        });
+        Ok(to_report(violation))
     }
 }
 
-impl CheckedWorkload for EchoWorkload {
-    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
-        for call in calls {
-            let sent = call.request_field("echo");
-            if let Some(echoed) = call.response::<Value>("echo")
-                && echoed != *sent
-            {
-                let message = format!("{} sent {sent} but received {echoed}", call.describe_client());
-                return vec![service_violation(message, &[call])];
-            }
-        }
-        Vec::new()
+impl JsonWorkload for EchoWorkload {
+    fn examples(&self) -> Vec<Call> {
+        vec![echo(0)]
+    }
+
+    fn decode(&self, _: &Call, result: &str) -> Result<Reply, serde_json::Error> {
+        // Formatting the value again removes differences in its escape sequences.
+        let echoed: Value = serde_json::from_str(result)?;
+        Ok(Reply::new(Some(echoed.to_string())))
     }
 }

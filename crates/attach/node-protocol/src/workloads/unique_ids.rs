@@ -1,53 +1,56 @@
 //! The `unique-ids` workload: all generated IDs must be distinct.
 
-use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
-use schism_trace::kv::Response;
+use super::{describe_client, results, service_violation, to_report};
+use schism_checks::CheckName;
+use schism_checks::history::{Access, Call, Reply};
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::workload::{HistoryInput, HistoryReport, ScriptedOperation, Workload};
+use schism_models::workloads::JsonWorkload;
+use serde::de::Error;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The `unique-ids` workload and its checker.
 pub(crate) struct UniqueIdsWorkload;
 
-impl NodeWorkload for UniqueIdsWorkload {
-    fn request(&self, _: ClientInvocation) -> Value {
-        json!({ "type": "generate" })
+fn generate() -> Call {
+    Call::new("generate", Access::ReadAndUpdate, None)
+}
+
+impl Workload for UniqueIdsWorkload {
+    fn property(&self) -> CheckName {
+        CheckName::Service
     }
 
-    /// A retry is safe because an unused ID does no harm.
-    fn is_idempotent(&self, _: &Value) -> bool {
-        true
+    fn request(&self, _: ScriptedOperation<'_>) -> Option<Call> {
+        Some(generate())
     }
 
-    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, ResponseError> {
-        match response_field(response, "id")? {
-            Value::Null => Err(ResponseError::NullId),
-            _ => Ok(Response::Done),
-        }
+    fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
+        let mut recipients = BTreeMap::new();
+        let violation = results(input.history).find_map(|(operation, id)| {
+            let earlier = recipients.insert(id, operation)?;
+            let message = format!(
+                "duplicate ID: {} received {id}, which {} had already received",
+                describe_client(operation),
+                describe_client(earlier)
+            );
+            Some(service_violation(message, &[earlier, operation]))
+        });
+        Ok(to_report(violation))
     }
 }
 
-impl CheckedWorkload for UniqueIdsWorkload {
-    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
-        let mut seen: BTreeMap<String, &RecordedCall> = BTreeMap::new();
-        for call in calls {
-            let Some(id) = call.response::<Box<RawValue>>("id") else {
-                continue;
-            };
-            let id = canonical_text(&id);
+impl JsonWorkload for UniqueIdsWorkload {
+    fn examples(&self) -> Vec<Call> {
+        vec![generate()]
+    }
 
-            if let Some(earlier) = seen.get(&id) {
-                let message = format!(
-                    "duplicate ID: {} received {id}, which {} had already received",
-                    call.describe_client(),
-                    earlier.describe_client()
-                );
-                return vec![service_violation(message, &[earlier, call])];
-            }
-            seen.insert(id, call);
+    fn decode(&self, _: &Call, result: &str) -> Result<Reply, serde_json::Error> {
+        let id = canonical_text(serde_json::from_str(result)?);
+        if id == "null" {
+            return Err(Error::custom("an ID must not be null"));
         }
-        Vec::new()
+        Ok(Reply::new(Some(id)))
     }
 }
 

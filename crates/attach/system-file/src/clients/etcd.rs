@@ -3,8 +3,8 @@
 use super::grpc_connection::{self, Connection, call};
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
-    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
-    leader_or_follower, parse_written_value,
+    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome, StoreResponse,
+    invalid_value, leader_or_follower, parse_written_value,
 };
 use futures_util::FutureExt;
 use schism_trace::HostId;
@@ -208,7 +208,7 @@ impl EtcdClient {
         }
     }
 
-    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
         let client = Some(invocation.client_index);
         let node = invocation.node;
         let connection = self.take_connection(client, invocation.client_host, node).await;
@@ -216,12 +216,12 @@ impl EtcdClient {
 
         invocation.is_sent.set(true);
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
-        let response = self.send(&connection, invocation.op).await;
+        let response = self.send(&connection, invocation.op()).await;
         let (header, range) = response.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
 
         // `range` is what the operation has read. A compare-and-set reads only if its comparison fails.
-        let outcome = match (invocation.op, range) {
+        let outcome = match (invocation.op(), range) {
             (Op::Cas { .. }, Some(kvs)) => Response::Mismatch {
                 found: parse_range(invocation, &kvs)?,
             },
@@ -230,7 +230,7 @@ impl EtcdClient {
             (_, None) => Response::Done,
         };
         Ok(StoreResponse {
-            outcome,
+            outcome: StoreOutcome::KeyValue(outcome),
             responder: node,
             term: header.raft_term,
         })
@@ -287,7 +287,10 @@ impl EtcdClient {
 }
 
 impl StoreClient for EtcdClient {
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(self.execute(invocation))
     }
 
@@ -310,13 +313,13 @@ impl StoreClient for EtcdClient {
 }
 
 /// Returns the value that a read of one key has found.
-fn parse_range(invocation: &StoreInvocation, kvs: &[KeyValue]) -> Result<Option<Value>, StoreError> {
+fn parse_range(invocation: &StoreInvocation<'_>, kvs: &[KeyValue]) -> Result<Option<Value>, StoreError> {
     let Some(KeyValue { value }) = kvs.first() else {
         return Ok(None);
     };
     parse_written_value(value)
         .map(Some)
-        .ok_or_else(|| invalid_value(invocation.node, invocation.op, value))
+        .ok_or_else(|| invalid_value(invocation.node, invocation.op(), value))
 }
 
 /// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.

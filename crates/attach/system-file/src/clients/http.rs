@@ -1,15 +1,16 @@
-//! A client for key-value stores with an HTTP interface, whose requests the system file describes.
+//! A client for stores with an HTTP interface, whose requests the system file describes.
 //!
 //! Each request has its own connection. If a server closed an idle connection at the same time, the outcome of the next
 //! request on it would be unknown.
 
 use super::{
-    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    find_node, http_connection, malformed_response, parse_written_value,
+    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome,
+    StoreRequest, StoreResponse, find_node, http_connection, malformed_response, parse_written_value,
 };
 use crate::http_spec::{HttpSpec, RequestTemplate, ResponseMeaning, with_operation};
 use hyper::header::LOCATION;
 use hyper::{Request, Uri};
+use schism_checks::history::Access;
 use schism_linux::{DATA_DIR, Placeholders};
 use schism_scenario::HostSettings;
 use schism_service::{ClusterLayout, PlaceholderDefinitions};
@@ -27,8 +28,8 @@ pub(super) struct HttpClient {
     spec: HttpSpec,
     host_settings: HostSettings,
     placeholders: BTreeMap<HostId, Placeholders>,
-    get_progress: RefCell<Progress>,
-    put_progress: RefCell<Progress>,
+    /// The progress of each kind of request, by name.
+    progress: RefCell<BTreeMap<String, Progress>>,
     /// The first sign that the system file does not fit the store.
     failure: OnceCell<String>,
     /// The attempts to write each value.
@@ -91,6 +92,10 @@ impl Exchange {
         format!("{} {}", self.sent, self.returned)
     }
 
+    fn invalid_value(&self) -> StoreError {
+        StoreError::Invalid(format!("{}, which no client wrote", self.describe()))
+    }
+
     fn status_and_body(&self) -> String {
         format!("{} {:.200}", self.response.status(), self.response.body())
     }
@@ -136,8 +141,7 @@ impl HttpClient {
             spec: spec.clone(),
             host_settings: definitions.hosts.clone(),
             placeholders,
-            get_progress: RefCell::default(),
-            put_progress: RefCell::default(),
+            progress: RefCell::default(),
             failure: OnceCell::new(),
             writes: RefCell::default(),
         }
@@ -152,48 +156,64 @@ impl HttpClient {
         StoreError::Indeterminate
     }
 
-    fn record_progress(&self, op: Op, stage: Stage, describe: impl FnOnce() -> String) {
-        let mut progress = match op {
-            Op::Get { .. } => self.get_progress.borrow_mut(),
-            Op::Put { .. } => self.put_progress.borrow_mut(),
-            Op::Delete { .. } | Op::Cas { .. } => return,
-        };
+    fn record_progress(&self, request: StoreRequest<'_>, stage: Stage, describe: impl FnOnce() -> String) {
+        // The warm-up does not wait for these.
+        if matches!(request, StoreRequest::KeyValue(Op::Delete { .. } | Op::Cas { .. })) {
+            return;
+        }
+
+        let mut by_kind = self.progress.borrow_mut();
+        let progress = by_kind.entry(request.kind().to_owned()).or_default();
         if stage >= progress.stage {
             progress.stage = stage;
             progress.last = describe();
         }
     }
 
-    fn record_write(&self, op: Op, update: impl FnOnce(&mut WriteAttempts)) {
-        if let Op::Put { value, .. } | Op::Cas { new: value, .. } = op {
+    fn record_write(&self, request: StoreRequest<'_>, update: impl FnOnce(&mut WriteAttempts)) {
+        if let StoreRequest::KeyValue(Op::Put { value, .. } | Op::Cas { new: value, .. }) = request {
             update(self.writes.borrow_mut().entry(value).or_default());
         }
     }
 
-    /// Returns the value in the response to a get, or `None` if the key is absent. `pointer` locates it in a JSON body.
-    fn read_value(&self, exchange: &Exchange, pointer: Option<&str>) -> Result<Option<Value>, StoreError> {
+    /// Returns the value in the body of a successful response to the `kind` of request that `template` describes.
+    fn read_field(
+        &self,
+        kind: &str,
+        template: &RequestTemplate,
+        placeholders: &Placeholders,
+        exchange: &Exchange,
+    ) -> Result<Json, StoreError> {
         let configuration_error = |remedy: &str| Err(self.fail(format!("{}, {remedy}", exchange.describe())));
+        let pointer = template
+            .value
+            .as_ref()
+            .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
 
-        match parse_value(exchange.response.body(), pointer) {
-            Ok(None) => Ok(None),
-            Ok(Some(value)) => {
-                self.check_not_refused(value, exchange)?;
-                Ok(Some(value))
-            }
-            Err(ValueError::MissingField) if self.spec.get.optional => Ok(None),
+        match select_field(exchange.response.body(), pointer.as_deref()) {
+            Ok(field) => Ok(field),
+            Err(ValueError::MissingField) if template.optional => Ok(Json::Null),
             Err(ValueError::MissingField) => configuration_error(&format!(
-                "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits the \
+                "which has no field `{}`; correct `value` of `{kind}`, or add `optional = true` if the store omits the \
                  field for an absent key",
                 pointer.unwrap_or_default()
             )),
-            Err(ValueError::NeedsPointer) => {
-                configuration_error(r#"so `get` needs a JSON pointer, such as value = "/value""#)
-            }
-            Err(ValueError::Invalid) => Err(StoreError::Invalid(format!(
-                "{}, which no client wrote",
-                exchange.describe()
-            ))),
+            Err(ValueError::NeedsPointer) => configuration_error(&format!(
+                r#"so `{kind}` needs a JSON pointer, such as value = "/value""#
+            )),
+            Err(ValueError::Invalid) => Err(exchange.invalid_value()),
         }
+    }
+
+    /// Returns the value that the `field` in the response to a get holds, or `None` if the key is absent.
+    fn read_value(&self, field: &Json, exchange: &Exchange) -> Result<Option<Value>, StoreError> {
+        if field.is_null() {
+            return Ok(None);
+        }
+
+        let value = field.as_u64().ok_or_else(|| exchange.invalid_value())?;
+        self.check_not_refused(value, exchange)?;
+        Ok(Some(value))
     }
 
     /// Fails if a get has returned a value whose writes were all refused. The checkers would report only the
@@ -213,8 +233,8 @@ impl HttpClient {
         )))
     }
 
-    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let op = invocation.op;
+    async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
+        let op = invocation.request;
         let Some(template) = self.spec.template(op) else {
             return Err(self.fail(format!("no request describes `{op}`")));
         };
@@ -245,18 +265,26 @@ impl HttpClient {
         })
     }
 
+    /// Connects from `node` to its own port in the URL of `template`.
+    async fn connect_locally(&self, node: HostId, template: &RequestTemplate) -> io::Result<()> {
+        let placeholders = self.placeholders[&node].clone().with("value", 0);
+        let url = placeholders.expand(&template.url).map_err(io::Error::other)?;
+        let url: Uri = url.parse().map_err(io::Error::other)?;
+        self.hosts.connect(node, node, port_of(&url)).await.map(drop)
+    }
+
     /// Sends a request to `node` on a new connection, and records how far it gets.
     async fn send(
         &self,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         node: HostId,
         request: Request<String>,
         url: &Uri,
     ) -> Result<Exchange, StoreError> {
-        let op = invocation.op;
+        let op = invocation.request;
         let sent = format!("{} {url}", request.method());
 
-        let port = url.port_u16().unwrap_or(80);
+        let port = port_of(url);
         let mut connection = match http_connection::connect(&*self.hosts, invocation.client_host, node, port).await {
             Ok(connection) => connection,
             Err(error) => {
@@ -291,15 +319,13 @@ impl HttpClient {
     /// Returns the outcome that a response stands for.
     fn interpret(
         &self,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         template: &RequestTemplate,
         placeholders: &Placeholders,
         exchange: &Exchange,
-    ) -> Result<Response, StoreError> {
-        let is_success = match self
-            .spec
-            .classify(template, invocation.op, &exchange.response, placeholders)
-        {
+    ) -> Result<StoreOutcome, StoreError> {
+        let request = invocation.request;
+        let is_success = match self.spec.classify(template, request, &exchange.response, placeholders) {
             ResponseMeaning::Success => true,
             ResponseMeaning::Absent | ResponseMeaning::Mismatch => false,
             ResponseMeaning::Refused => return Err(self.record_refusal(invocation, exchange)),
@@ -307,25 +333,27 @@ impl HttpClient {
                 return Err(invocation.fail(StoreError::Indeterminate, exchange.status_and_body()));
             }
         };
+        let field = || self.read_field(request.kind(), template, placeholders, exchange);
 
-        Ok(match invocation.op {
-            Op::Get { .. } if is_success => {
-                let pointer = template
-                    .value
-                    .as_ref()
-                    .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
-                Response::Value(self.read_value(exchange, pointer.as_deref())?)
+        let op = match request {
+            StoreRequest::KeyValue(op) => op,
+            StoreRequest::Call(call) => {
+                let has_result = is_success && call.access != Access::Update;
+                return Ok(StoreOutcome::Json(if has_result { field()? } else { Json::Null }));
             }
+        };
+        Ok(StoreOutcome::KeyValue(match op {
+            Op::Get { .. } if is_success => Response::Value(self.read_value(&field()?, exchange)?),
             Op::Get { .. } => Response::Value(None),
             Op::Cas { .. } if is_success => Response::Swapped,
             Op::Cas { .. } => Response::Unmatched,
             Op::Put { .. } | Op::Delete { .. } => Response::Done,
-        })
+        }))
     }
 
     /// Records that a request was refused, and returns its error, which is a redirection if the response names a node.
-    fn record_refusal(&self, invocation: &StoreInvocation, exchange: &Exchange) -> StoreError {
-        self.record_write(invocation.op, |write| {
+    fn record_refusal(&self, invocation: &StoreInvocation<'_>, exchange: &Exchange) -> StoreError {
+        self.record_write(invocation.request, |write| {
             write.unrefused -= 1;
             write
                 .refusals
@@ -341,11 +369,14 @@ impl HttpClient {
     }
 }
 
-/// Parses the value in the body of a successful get. It may be a JSON number or string. Nothing, `null` and the empty
-/// string mean that the key is absent.
-fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, ValueError> {
+fn port_of(url: &Uri) -> u16 {
+    url.port_u16().unwrap_or(80)
+}
+
+/// Returns the value in the body of a successful response. `pointer` locates it in a JSON object. An empty body is null.
+fn select_field(body: &str, pointer: Option<&str>) -> Result<Json, ValueError> {
     if body.trim().is_empty() {
-        return Ok(None);
+        return Ok(Json::Null);
     }
     let json: Json = serde_json::from_str(body).map_err(|_| ValueError::Invalid)?;
     if json.is_object() && pointer.is_none() {
@@ -353,39 +384,42 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
     }
 
     // The empty pointer selects the whole document.
-    let Some(field) = json.pointer(pointer.unwrap_or_default()) else {
-        return match json {
-            Json::Null => Ok(None),
-            Json::Object(_) | Json::Array(_) => Err(ValueError::MissingField),
-            _ => Err(ValueError::Invalid),
-        };
-    };
-    parse_field(field)
+    match (json.pointer(pointer.unwrap_or_default()), &json) {
+        (Some(field), _) => Ok(unquote_numbers(field)),
+        (None, Json::Null) => Ok(Json::Null),
+        (None, Json::Object(_) | Json::Array(_)) => Err(ValueError::MissingField),
+        (None, _) => Err(ValueError::Invalid),
+    }
 }
 
-/// Parses the JSON number or string that holds a value. `null` and the empty string mean that the key is absent.
-fn parse_field(field: &Json) -> Result<Option<Value>, ValueError> {
-    let parsed = match field {
-        Json::Null => return Ok(None),
-        Json::String(text) if text.is_empty() => return Ok(None),
-        Json::String(text) => parse_written_value(text.as_bytes()),
-        other => other.as_u64(),
-    };
-    match parsed {
-        Some(value) => Ok(Some(value)),
-        None => Err(ValueError::Invalid),
+/// Replaces the strings that hold a written value with that number, and the empty string with null.
+fn unquote_numbers(field: &Json) -> Json {
+    match field {
+        Json::String(text) if text.is_empty() => Json::Null,
+        Json::String(text) => parse_written_value(text.as_bytes()).map_or_else(|| field.clone(), Json::from),
+        Json::Array(items) => items.iter().map(unquote_numbers).collect(),
+        _ => field.clone(),
     }
 }
 
 impl StoreClient for HttpClient {
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(self.execute(invocation))
     }
 
     /// A node is ready once it responds, even with a refusal, because a follower need not serve reads.
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move {
-            let read = StoreInvocation::new(0, node, node, Op::Get { key: Key(0) }, Duration::ZERO);
+            // Not every model has a read, so any other node is ready once it accepts a connection.
+            if let Some(template) = self.spec.operations.values().next() {
+                return self.connect_locally(node, template).await.map(|()| NodeStatus::READY);
+            }
+
+            let get = StoreRequest::KeyValue(Op::Get { key: Key(0) });
+            let read = StoreInvocation::new(0, node, node, get, Duration::ZERO);
             let _ = self.execute(&read).await;
             if read.is_sent.get() {
                 Ok(NodeStatus::READY)
@@ -396,7 +430,7 @@ impl StoreClient for HttpClient {
     }
 
     fn supports(&self, op: Op) -> bool {
-        self.spec.template(op).is_some()
+        self.spec.template(StoreRequest::KeyValue(op)).is_some()
     }
 
     fn check_health(&self) -> Result<(), ClientFailure> {
@@ -407,32 +441,35 @@ impl StoreClient for HttpClient {
     }
 
     fn describe_unserved(&self) -> Option<String> {
-        let gets = self.get_progress.borrow().describe_failure("get");
-        gets.or_else(|| self.put_progress.borrow().describe_failure("put"))
+        let by_kind = self.progress.borrow();
+        by_kind
+            .iter()
+            .find_map(|(kind, progress)| progress.describe_failure(kind))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn value_is_a_number_or_a_string_in_the_body_or_at_the_pointer() {
         for (body, pointer, expected) in [
-            ("7\n", None, Ok(Some(7))),
-            ("\"7\"", None, Ok(Some(7))),
-            ("", None, Ok(None)),
-            ("null", None, Ok(None)),
-            (r#"{"kv": {"value": "7"}}"#, Some("/kv/value"), Ok(Some(7))),
-            (r#"{"k1": ""}"#, Some("/k1"), Ok(None)),
+            ("7\n", None, Ok(json!(7))),
+            ("\"7\"", None, Ok(json!(7))),
+            ("", None, Ok(Json::Null)),
+            ("null", None, Ok(Json::Null)),
+            (r#"{"kv": {"value": "7"}}"#, Some("/kv/value"), Ok(json!(7))),
+            (r#"{"k1": ""}"#, Some("/k1"), Ok(Json::Null)),
             ("{}", Some("/value"), Err(ValueError::MissingField)),
             (r#"{"value": 7}"#, None, Err(ValueError::NeedsPointer)),
             ("7", Some("/value"), Err(ValueError::Invalid)),
             ("7\0\0", None, Err(ValueError::Invalid)),
-            ("-7", None, Err(ValueError::Invalid)),
-            (r#"{"value": "x"}"#, Some("/value"), Err(ValueError::Invalid)),
+            (r#"["7", 8]"#, None, Ok(json!([7, 8]))),
+            (r#"{"value": "x"}"#, Some("/value"), Ok(json!("x"))),
         ] {
-            assert_eq!(parse_value(body, pointer), expected, "{body}");
+            assert_eq!(select_field(body, pointer), expected, "{body}");
         }
     }
 }

@@ -1,18 +1,18 @@
 //! A lock workload. Clients acquire, hold and release a lock, and assume that they hold it while their session is
 //! valid.
 //!
-//! Each client is a contender with its own session. A write acquires the lock and a read releases it. The store's
+//! Each client is a contender with its own session. A scripted write acquires the lock, and a read releases it. The store's
 //! responses do not show who holds the lock, because it is also released when a session expires. Clients therefore record
 //! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
-use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
-use schism_checks::history::History;
+use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreOutcome, StoreResponse};
+use schism_checks::CheckName;
+use schism_checks::history::{Access, Call, Progress, Reply};
 use schism_checks::linearizability::verify::CertificateError;
-use schism_checks::{CheckName, SearchBudget};
-use schism_run::{ModelCheckResult, ModelChecker};
+use schism_checks::workload::{HistoryInput, HistoryReport, ScriptedOperation, Workload};
+use schism_models::workloads::JsonWorkload;
 use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess};
-use schism_trace::kv::Response;
 use schism_trace::{EventKind, HostId};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -55,24 +55,54 @@ pub trait LockSession {
 /// A lock request and the channel for its result.
 type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 
-/// The checker for the history of a lock, which leaves everything to the check of the trace.
-pub(crate) struct LockChecker;
+const ACQUIRE: &str = "acquire";
+const RELEASE: &str = "release";
 
-impl ModelChecker for LockChecker {
-    fn check(&self, _: &History, _: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
-        Ok(ModelCheckResult {
-            linearizable: Some(true),
-            violations: Vec::new(),
-        })
-    }
+/// The workload of a lock with sessions. Its results say whether a request was granted.
+pub(crate) struct SessionLockWorkload;
 
+fn lock_call(kind: &str) -> Call {
+    Call::new(kind, Access::ReadAndUpdate, None)
+}
+
+impl Workload for SessionLockWorkload {
     fn property(&self) -> CheckName {
         CheckName::LeaseExclusivity
+    }
+
+    fn request(&self, operation: ScriptedOperation<'_>) -> Option<Call> {
+        Some(lock_call(if operation.op.is_write() { ACQUIRE } else { RELEASE }))
+    }
+
+    /// Any results are possible, so the check of the trace decides.
+    fn check(&self, _: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
+        Ok(HistoryReport::from_violations(Vec::new()))
+    }
+}
+
+impl JsonWorkload for SessionLockWorkload {
+    fn examples(&self) -> Vec<Call> {
+        vec![lock_call(ACQUIRE), lock_call(RELEASE)]
+    }
+
+    fn decode(&self, call: &Call, result: &str) -> Result<Reply, serde_json::Error> {
+        let is_granted: bool = serde_json::from_str(result)?;
+        let progress = match (is_granted, call.kind.as_str()) {
+            // The session of the holder expires, so some client must get the lock after the faults.
+            (false, _) => Progress::Contended,
+            (true, ACQUIRE) => Progress::Made,
+            // A client also releases a lock that it does not hold, without contacting the store.
+            (true, _) => Progress::None,
+        };
+        Ok(Reply {
+            progress,
+            ..Reply::new(Some(is_granted.to_string()))
+        })
     }
 }
 
 /// The contenders for one lock.
-pub(crate) struct LockWorkload {
+pub(crate) struct LockContenders {
     store: Rc<dyn StoreClient>,
     hosts: Rc<dyn ClientHosts>,
     session_timeout: Duration,
@@ -101,14 +131,14 @@ struct SessionContext {
     session_timeout: Duration,
 }
 
-impl LockWorkload {
+impl LockContenders {
     /// Creates contenders whose sessions have the given timeout.
     pub(crate) fn new(
         store: Rc<dyn StoreClient>,
         hosts: Rc<dyn ClientHosts>,
         session_timeout: Duration,
-    ) -> LockWorkload {
-        LockWorkload {
+    ) -> LockContenders {
+        LockContenders {
             store,
             hosts,
             session_timeout,
@@ -118,7 +148,7 @@ impl LockWorkload {
 
     /// Returns the session of a client, if it can serve `invocation`. A contender that does not hold the lock follows
     /// its client to another node, so that every node is tested.
-    fn usable_session(&self, invocation: &StoreInvocation) -> Option<SessionHandle> {
+    fn usable_session(&self, invocation: &StoreInvocation<'_>) -> Option<SessionHandle> {
         let sessions = self.sessions.borrow();
         let session = sessions.get(&invocation.client_index)?;
 
@@ -130,7 +160,7 @@ impl LockWorkload {
     }
 
     /// Starts the task of a new session, which replaces the client's previous one.
-    fn start_session(&self, client: &Host, invocation: &StoreInvocation) -> SessionHandle {
+    fn start_session(&self, client: &Host, invocation: &StoreInvocation<'_>) -> SessionHandle {
         let (sender, requests) = mpsc::unbounded_channel();
         let session = SessionHandle {
             node: invocation.node,
@@ -154,13 +184,13 @@ impl LockWorkload {
         session
     }
 
-    /// Acquires the lock for a write, and releases it for a read.
+    /// Performs a request of the [`SessionLockWorkload`].
     pub(crate) async fn perform(
         &self,
         client: &Host,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
     ) -> Result<StoreResponse, StoreError> {
-        let request = if invocation.op.is_write() {
+        let request = if invocation.request.kind() == ACQUIRE {
             LockRequest::Acquire
         } else {
             LockRequest::Release
@@ -179,18 +209,8 @@ impl LockWorkload {
         // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
         // succeeds.
         let is_granted = result_rx.await.map_err(|_| StoreError::Refused)?;
-
-        // The history encodes an acquire as a compare-and-set, and a release as a read that finds nothing.
-        let outcome = if !is_granted {
-            // Another contender holds the lock, which is a valid result.
-            Response::Unmatched
-        } else if request == LockRequest::Release {
-            Response::Value(None)
-        } else {
-            Response::Swapped
-        };
         Ok(StoreResponse {
-            outcome,
+            outcome: StoreOutcome::Json(is_granted.into()),
             responder: session.node,
             term: 0,
         })

@@ -11,21 +11,25 @@ pub(crate) mod http_connection;
 mod lock_workload;
 mod nats;
 mod redis_client;
+mod request;
 
-use crate::queue_checker::QueueChecker;
 use crate::spec::{AdapterConfig, ClientProtocol, SystemSpec};
 use adapter::AdapterPipes;
-use lock_workload::{LockChecker, LockWorkload};
+use lock_workload::LockContenders;
+pub(crate) use lock_workload::SessionLockWorkload;
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
-use schism_models::models::KeyValue;
-use schism_run::systems::OperationText;
+pub(crate) use redis_client::has_commands as has_redis_commands;
+pub use request::StoreRequest;
+use schism_checks::history::{Access, Call, Reply};
+use schism_models::workloads::JsonWorkload;
 use schism_scenario::HostSettings;
-use schism_service::{CallRequest, CallResult, ClusterLayout, Consistency, Program};
+use schism_service::{CallRequest, CallResult, ClusterLayout, Program};
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::ip_address::host_address;
-use schism_trace::kv::{Key, Op, RequestId, Response, Value};
+use schism_trace::kv::{Op, RequestId, Response, Value};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, KeyScope, Role};
+use serde_json::Value as Json;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -34,7 +38,6 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
@@ -74,15 +77,15 @@ pub trait ClientHosts {
 }
 
 /// An operation that a client sends to a store.
-pub struct StoreInvocation {
+pub struct StoreInvocation<'a> {
     /// The index of the client, unique across sites.
     pub client_index: u32,
     /// The host of the client.
     pub client_host: HostId,
     /// The client's preferred node.
     pub node: HostId,
-    /// The operation to perform.
-    pub op: Op,
+    /// The request to send.
+    pub request: StoreRequest<'a>,
     /// The timeout of the attempt.
     pub timeout: Duration,
     /// Whether the operation may have reached a node. Set before its first byte is written.
@@ -93,17 +96,31 @@ pub struct StoreInvocation {
     pub exchange: Cell<Option<String>>,
 }
 
-impl StoreInvocation {
-    fn new(client_index: u32, client_host: HostId, node: HostId, op: Op, timeout: Duration) -> StoreInvocation {
+impl<'a> StoreInvocation<'a> {
+    fn new(
+        client_index: u32,
+        client_host: HostId,
+        node: HostId,
+        request: StoreRequest<'a>,
+        timeout: Duration,
+    ) -> StoreInvocation<'a> {
         StoreInvocation {
             client_index,
             client_host,
             node,
-            op,
+            request,
             timeout,
             is_sent: Cell::new(false),
             error: Cell::new(None),
             exchange: Cell::new(None),
+        }
+    }
+
+    /// Returns the operation for a client that has only the key-value model.
+    fn op(&self) -> Op {
+        match self.request {
+            StoreRequest::KeyValue(op) => op,
+            StoreRequest::Call(_) => unreachable!("the model of the protocol was validated"),
         }
     }
 
@@ -115,14 +132,32 @@ impl StoreInvocation {
 }
 
 /// The result of an operation that took effect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreResponse {
     /// The value that the operation returned.
-    pub outcome: Response,
+    pub outcome: StoreOutcome,
     /// The node that responded.
     pub responder: HostId,
     /// The term that the node reported, or 0 if it reported none.
     pub term: u64,
+}
+
+/// The value that an operation returned.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoreOutcome {
+    /// The response of a key-value store.
+    KeyValue(Response),
+    /// The result of a [`StoreRequest::Call`], which its workload has yet to decode.
+    Json(Json),
+}
+
+impl std::fmt::Display for StoreOutcome {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            StoreOutcome::KeyValue(response) => response.fmt(f),
+            StoreOutcome::Json(result) => result.fmt(f),
+        }
+    }
 }
 
 /// The reason why an operation has no result.
@@ -194,7 +229,10 @@ pub trait StoreClient {
     }
 
     /// Sends one operation and waits for the response. The caller enforces the deadline by dropping the future.
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
 
     /// Returns `false` if the store is known to lack this kind of operation.
     fn supports(&self, _op: Op) -> bool {
@@ -239,44 +277,6 @@ pub trait StoreClient {
     }
 }
 
-/// Returns the check of a store's history. Queues and locks encode their operations as those of a key-value store.
-pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
-    if protocol.is_queue() {
-        Consistency::with_checker(Arc::new(QueueChecker))
-    } else if protocol.lock_session().is_some() {
-        Consistency::with_checker(Arc::new(LockChecker))
-    } else {
-        Consistency::linearizable()
-    }
-}
-
-/// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
-pub fn is_idempotent(protocol: &ClientProtocol, op: &Op) -> bool {
-    !op.is_write() && !protocol.is_queue()
-}
-
-/// Replaces an operation that the store does not have. A lock and a queue have no keys, so their operations all use the
-/// first. `store` is `None` before the run has started.
-pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient>, op: Op) -> Op {
-    let is_lock = protocol.lock_session().is_some();
-    let is_key_value = !is_lock && !protocol.is_queue();
-    if is_key_value && store.is_none_or(|store| store.supports(op)) {
-        return op;
-    }
-
-    let key = if is_key_value { op.key() } else { Key(0) };
-    match op.written_value() {
-        // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
-        value if is_lock && op.is_write() => Op::Cas {
-            key,
-            expected: None,
-            new: value.unwrap_or(0),
-        },
-        Some(value) => Op::Put { key, value },
-        None => Op::Get { key },
-    }
-}
-
 /// Returns the one of `nodes` that is the host of `url`.
 pub(crate) fn find_node(
     nodes: impl IntoIterator<Item = HostId>,
@@ -288,49 +288,6 @@ pub(crate) fn find_node(
         let names = [node.to_string(), hosts.hostname(*node), host_address(*node).to_string()];
         names.iter().any(|name| name.eq_ignore_ascii_case(wanted))
     })
-}
-
-/// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
-pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-    if protocol.is_queue() {
-        Some(describe_queue_operation(op, outcome))
-    } else if protocol.lock_session().is_some() {
-        Some(describe_lock_operation(op, outcome))
-    } else {
-        None
-    }
-}
-
-fn describe_queue_operation(op: Op, outcome: Option<Response>) -> OperationText {
-    let request = match op.written_value() {
-        Some(item) => format!("enqueue {item}"),
-        None => "dequeue".to_owned(),
-    };
-    let response = outcome.map(|outcome| match outcome {
-        _ if op.written_value().is_some() => "enqueued".to_owned(),
-        Response::Value(Some(item)) => format!("item {item}"),
-        _ => "empty".to_owned(),
-    });
-    OperationText {
-        key: 0,
-        request,
-        response,
-    }
-}
-
-fn describe_lock_operation(op: Op, outcome: Option<Response>) -> OperationText {
-    let text = |request: &str, response: &str| OperationText {
-        key: 0,
-        request: request.to_owned(),
-        response: outcome.is_some().then(|| response.to_owned()),
-    };
-
-    match outcome {
-        Some(Response::Unmatched) => text("acquire", "held by another client"),
-        _ if op.is_write() => text("acquire", "granted"),
-        // A client also releases a lock that it does not hold, which has no effect.
-        _ => text("release", "done"),
-    }
 }
 
 /// Parses a value that a store has returned. Clients write only numbers in their shortest decimal form.
@@ -351,7 +308,7 @@ fn invalid_value(node: HostId, op: impl std::fmt::Display, value: &[u8]) -> Stor
 }
 
 /// Returns the error for a response of `node` to `op` that is complete and violates the protocol.
-fn malformed_response(node: HostId, op: Op, problem: impl std::fmt::Display) -> StoreError {
+fn malformed_response(node: HostId, op: impl std::fmt::Display, problem: impl std::fmt::Display) -> StoreError {
     let problem = single_line(problem);
     StoreError::Invalid(format!("the response of {node} to `{op}` is malformed: {problem:.200}"))
 }
@@ -366,7 +323,9 @@ pub struct StoreClients {
     /// The implementation of the protocol.
     pub store: Rc<dyn StoreClient>,
     /// The contenders, if clients compete for a lock instead of reading and writing keys.
-    locks: Option<LockWorkload>,
+    locks: Option<LockContenders>,
+    /// The workload that decodes the results of calls, unless this is a key-value store.
+    workload: Option<Box<dyn JsonWorkload>>,
     serving_nodes: Vec<HostId>,
     /// The last request and response of each operation of the warm-up.
     pub warm_up_exchanges: RefCell<Vec<(RequestId, String)>>,
@@ -385,6 +344,7 @@ impl StoreClients {
                 hosts.clone(),
                 redis.port,
                 redis.sentinel,
+                spec.model.map(|model| model.name),
                 serving_nodes.len(),
             )),
             ClientProtocol::Nats(config) => Rc::new(nats::NatsClient::new(hosts.clone(), *config, serving_nodes.len())),
@@ -394,35 +354,92 @@ impl StoreClients {
         let locks = spec
             .protocol
             .lock_session()
-            .map(|session| LockWorkload::new(store.clone(), hosts, session));
+            .map(|session| LockContenders::new(store.clone(), hosts, session));
         StoreClients {
             store,
             locks,
+            workload: spec.json_workload(),
             serving_nodes,
             warm_up_exchanges: RefCell::default(),
+        }
+    }
+
+    /// Replaces an operation that a key-value store does not have.
+    pub fn adapt_operation(&self, op: Op) -> Op {
+        if self.workload.is_some() || self.store.supports(op) {
+            return op;
+        }
+
+        let key = op.key();
+        match op.written_value() {
+            Some(value) => Op::Put { key, value },
+            None => Op::Get { key },
         }
     }
 
     /// Implements [`Service::call`](schism_service::Service::call).
     ///
     /// # Panics
-    /// Panics if `call` names a node of another run.
-    pub async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+    /// Panics if `request` names a node of another run, or if the store has another model than the key-value store.
+    pub async fn call(&self, client: &Host, request: CallRequest<'_, Op>) -> CallResult<Response> {
+        assert!(
+            self.workload.is_none(),
+            "a scripted test sends the operations of a key-value store, but the system file has another model; use a \
+             scenario with a script instead"
+        );
+
+        let result = self
+            .send(client, request.with_op(&StoreRequest::KeyValue(*request.op)))
+            .await;
+        result.map(|outcome| match outcome {
+            StoreOutcome::KeyValue(response) => response,
+            StoreOutcome::Json(_) => unreachable!("only a call has a JSON result"),
+        })
+    }
+
+    /// Implements [`Service::send_call`](schism_service::Service::send_call).
+    ///
+    /// # Panics
+    /// Panics if `request` names a node of another run, or if the store is a key-value store.
+    pub async fn send_call(&self, client: &Host, request: CallRequest<'_, Call>) -> CallResult<Reply> {
+        let call = request.op;
+        let workload = self.workload.as_deref().expect("only a workload makes calls");
+        let result = self.send(client, request.with_op(&StoreRequest::Call(call))).await;
+
+        let CallResult::OkFrom { ret, node, term } = result else {
+            return result.map(|_| unreachable!("a client names the node that has responded"));
+        };
+        // A store may return anything for an update.
+        let text = if call.access == Access::Update {
+            Json::Null.to_string()
+        } else {
+            ret.to_string()
+        };
+        match workload.decode(call, &text) {
+            Ok(ret) => CallResult::OkFrom { ret, node, term },
+            Err(error) => CallResult::Invalid(format!(
+                "{node} responded to `{}` with `{text:.200}`, which is not a possible result: {error:.200}",
+                call.text
+            )),
+        }
+    }
+
+    async fn send(&self, client: &Host, request: CallRequest<'_, StoreRequest<'_>>) -> CallResult<StoreOutcome> {
         let sim_state = client.sim_state();
-        let node = sim_state.host_by_name(call.node).expect("the node should exist");
+        let node = sim_state.host_by_name(request.node).expect("the node should exist");
         if !self.serving_nodes.contains(&node) {
             return CallResult::refused();
         }
 
-        let invocation = StoreInvocation::new(call.client_id, client.id(), node, *call.op, call.timeout);
+        let invocation = StoreInvocation::new(request.client_id, client.id(), node, *request.op, request.timeout);
         let result = self.perform(client, &invocation).await;
 
         let is_warming_up = client.scenario_time() == ScenarioTime::ZERO;
         if is_warming_up {
-            self.record_warm_up_exchange(call.request_id, &invocation, &result);
+            self.record_warm_up_exchange(request.request_id, &invocation, &result);
         }
         if let Some(text) = invocation.error.take() {
-            sim_state.record_output(client.id(), Some(call.client_id), text);
+            sim_state.record_output(client.id(), Some(request.client_id), text);
         }
 
         let name = |node| sim_state.host_name(node).to_owned();
@@ -442,7 +459,7 @@ impl StoreClients {
     }
 
     /// Performs an operation until its timeout.
-    async fn perform(&self, client: &Host, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    async fn perform(&self, client: &Host, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
         let pending = match &self.locks {
             Some(locks) => Box::pin(locks.perform(client, invocation)),
             None => self.store.perform(invocation),
@@ -459,10 +476,10 @@ impl StoreClients {
     fn record_warm_up_exchange(
         &self,
         request_id: RequestId,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         result: &Result<StoreResponse, StoreError>,
     ) {
-        let op = invocation.op;
+        let op = invocation.request;
         let exchange = invocation.exchange.take().unwrap_or_else(|| match result {
             Ok(response) => format!("{} returned {} for `{op}`", response.responder, response.outcome),
             Err(_) => format!("{} returned no result for `{op}`", invocation.node),

@@ -7,8 +7,8 @@
 //! module therefore implements the few commands of the protocol that a request and its reply need.
 
 use super::{
-    ByteStream, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    http_connection, invalid_value, leader_or_follower, parse_written_value,
+    ByteStream, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome,
+    StoreResponse, http_connection, invalid_value, leader_or_follower, parse_written_value,
 };
 use crate::spec::NatsConfig;
 use base64::Engine;
@@ -64,7 +64,7 @@ impl NatsClient {
         Connection::open(stream, inbox).await
     }
 
-    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
         let slot = (invocation.client_index, invocation.node);
         let idle = self.idle_connections.borrow_mut().remove(&slot);
         let mut connection = match idle.and_then(Connection::into_open) {
@@ -76,7 +76,7 @@ impl NatsClient {
         let outcome = connection.perform(invocation).await;
         self.idle_connections.borrow_mut().insert(slot, connection);
         Ok(StoreResponse {
-            outcome: outcome?,
+            outcome: StoreOutcome::KeyValue(outcome?),
             responder: invocation.node,
             term: 0,
         })
@@ -172,7 +172,10 @@ fn are_replicas_current(group: &Json) -> bool {
 }
 
 impl StoreClient for NatsClient {
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(self.execute(invocation))
     }
 
@@ -264,8 +267,8 @@ impl Connection {
         }
     }
 
-    async fn perform(&mut self, invocation: &StoreInvocation) -> Result<Response, StoreError> {
-        match invocation.op {
+    async fn perform(&mut self, invocation: &StoreInvocation<'_>) -> Result<Response, StoreError> {
+        match invocation.op() {
             Op::Get { .. } => {
                 invocation.is_sent.set(true);
                 let (_, value) = self.read(invocation).await?;
@@ -283,7 +286,7 @@ impl Connection {
     /// Reads the key, and writes it on the condition that nothing has written it since. Otherwise, tries again.
     async fn compare_and_set(
         &mut self,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         expected: Option<Value>,
     ) -> Result<Response, StoreError> {
         loop {
@@ -304,8 +307,8 @@ impl Connection {
     }
 
     /// Returns the sequence number of the key's last message, or 0 if there is none, and the key's value.
-    async fn read(&mut self, invocation: &StoreInvocation) -> Result<(u64, Option<Value>), StoreError> {
-        let query = json!({ "last_by_subj": format!("{STREAM}.{}", invocation.op.key()) }).to_string();
+    async fn read(&mut self, invocation: &StoreInvocation<'_>) -> Result<(u64, Option<Value>), StoreError> {
+        let query = json!({ "last_by_subj": format!("{STREAM}.{}", invocation.op().key()) }).to_string();
         let reply = self
             .request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), "", &query)
             .await;
@@ -319,19 +322,19 @@ impl Connection {
 
         let data = STANDARD.decode(data).unwrap_or_else(|_| data.into());
         match parse_written_value(&data) {
-            None if !data.is_empty() => Err(invalid_value(invocation.node, invocation.op, &data)),
+            None if !data.is_empty() => Err(invalid_value(invocation.node, invocation.op(), &data)),
             value => Ok((sequence, value)),
         }
     }
 
     /// Publishes the value of the operation. Returns `false` if the `condition`, a header, did not hold.
-    async fn write(&mut self, invocation: &StoreInvocation, condition: &str) -> Result<bool, StoreError> {
+    async fn write(&mut self, invocation: &StoreInvocation<'_>, condition: &str) -> Result<bool, StoreError> {
         let value = invocation
-            .op
+            .op()
             .written_value()
             .map_or(String::new(), |value| value.to_string());
         let reply = self
-            .request(&format!("{STREAM}.{}", invocation.op.key()), condition, &value)
+            .request(&format!("{STREAM}.{}", invocation.op().key()), condition, &value)
             .await;
         let reply = reply.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
 
@@ -378,7 +381,13 @@ mod tests {
             expected: Some(1),
             new: 2,
         };
-        let invocation = StoreInvocation::new(0, HostId(1), HostId(1), op, Duration::ZERO);
+        let invocation = StoreInvocation::new(
+            0,
+            HostId(1),
+            HostId(1),
+            crate::clients::StoreRequest::KeyValue(op),
+            Duration::ZERO,
+        );
         let mut connection = Connection::open(Box::new(client), 0).await.unwrap();
         connection.perform(&invocation).await
     }

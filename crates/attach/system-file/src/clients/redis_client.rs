@@ -4,15 +4,17 @@
 //! kept its leader until the connection fails would never use a second one.
 //! In a cluster, it follows the redirections `MOVED` and `ASK`, and keeps no map of the slots.
 //!
-//! A server needs only `GET` and `SET`. `optional_writes` and `optional_queries` find out what else it has.
+//! A key-value store needs only `GET` and `SET`. `optional_writes` and `optional_queries` find out what else it has.
 
+mod model_commands;
 mod optional_queries;
 mod optional_writes;
 
 use super::{
-    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
-    leader_or_follower, malformed_response, parse_written_value,
+    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome, StoreRequest,
+    StoreResponse, invalid_value, leader_or_follower, malformed_response, parse_written_value,
 };
+pub(crate) use model_commands::has_commands;
 use optional_queries::{OptionalQueries, Query};
 use optional_writes::OptionalWrites;
 use redis::aio::MultiplexedConnection;
@@ -49,6 +51,8 @@ pub(crate) struct RedisClient {
     hosts: Rc<dyn ClientHosts>,
     port: u16,
     sentinel_port: Option<u16>,
+    /// The name of the model, unless it is the key-value store.
+    model: Option<&'static str>,
     nodes: usize,
     /// The idle connections of the clients and of the monitor.
     connections: RefCell<BTreeMap<Route, MultiplexedConnection>>,
@@ -71,7 +75,7 @@ struct Route {
 }
 
 impl Route {
-    fn for_client(invocation: &StoreInvocation, to: HostId, port: u16) -> Route {
+    fn for_client(invocation: &StoreInvocation<'_>, to: HostId, port: u16) -> Route {
         Route {
             client: Some(invocation.client_index),
             from: invocation.client_host,
@@ -143,11 +147,18 @@ impl ReplicationState {
 
 impl RedisClient {
     /// Creates a client without any connections.
-    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, sentinel_port: Option<u16>, nodes: usize) -> RedisClient {
+    pub(crate) fn new(
+        hosts: Rc<dyn ClientHosts>,
+        port: u16,
+        sentinel_port: Option<u16>,
+        model: Option<&'static str>,
+        nodes: usize,
+    ) -> RedisClient {
         RedisClient {
             hosts,
             port,
             sentinel_port,
+            model,
             nodes,
             connections: RefCell::default(),
             is_cluster: Cell::new(None),
@@ -188,7 +199,7 @@ impl RedisClient {
     }
 
     /// Returns the leader that the sentinel on the chosen node names. Without Sentinel, returns that node itself.
-    async fn find_leader(&self, invocation: &StoreInvocation) -> RedisResult<HostId> {
+    async fn find_leader(&self, invocation: &StoreInvocation<'_>) -> RedisResult<HostId> {
         let Some(port) = self.sentinel_port else {
             return Ok(invocation.node);
         };
@@ -206,7 +217,7 @@ impl RedisClient {
         Ok(host_at_address(address))
     }
 
-    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
         let node = self
             .find_leader(invocation)
             .await
@@ -232,7 +243,7 @@ impl RedisClient {
     /// Sends the command of an operation. The outer error means that it could not be sent.
     async fn send(
         &self,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         Destination { node, is_asked }: Destination,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
         let unsent = |error| invocation.fail(StoreError::Refused, error);
@@ -244,7 +255,11 @@ impl RedisClient {
             cmd("ASKING").exec_async(&mut connection).await.map_err(unsent)?;
         }
         invocation.is_sent.set(true);
-        let result = build_command(&invocation.op).query_async(&mut connection).await;
+        let command = match (invocation.request, self.model) {
+            (StoreRequest::Call(call), Some(model)) => model_commands::build_command(model, call),
+            _ => build_command(&invocation.op()),
+        };
+        let result = command.query_async(&mut connection).await;
 
         let is_reusable = match &result {
             Ok(_) => true,
@@ -337,9 +352,12 @@ impl RedisClient {
 }
 
 impl StoreClient for RedisClient {
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(async move {
-            if invocation.op.is_write() {
+            if matches!(invocation.request, StoreRequest::KeyValue(op) if op.is_write()) {
                 self.detect_optional_writes(invocation).await?;
             }
             self.execute(invocation).await
@@ -369,11 +387,21 @@ fn parse_text(reply: &redis::Value) -> Option<String> {
 }
 
 /// Records the reply of `node` in the invocation, and parses it.
-fn accept_reply(invocation: &StoreInvocation, node: HostId, reply: redis::Value) -> Result<StoreResponse, StoreError> {
+fn accept_reply(
+    invocation: &StoreInvocation<'_>,
+    node: HostId,
+    reply: redis::Value,
+) -> Result<StoreResponse, StoreError> {
     invocation
         .exchange
-        .set(Some(format!("{node} returned {reply:?} for `{}`", invocation.op)));
-    let outcome = parse_reply(invocation.op, reply).map_err(|value| invalid_value(node, invocation.op, &value))?;
+        .set(Some(format!("{node} returned {reply:?} for `{}`", invocation.request)));
+    let outcome = match invocation.request {
+        StoreRequest::KeyValue(op) => {
+            let response = parse_reply(op, reply).map_err(|value| invalid_value(node, op, &value))?;
+            StoreOutcome::KeyValue(response)
+        }
+        StoreRequest::Call(_) => StoreOutcome::Json(model_commands::to_json(&reply)),
+    };
     Ok(StoreResponse {
         outcome,
         responder: node,
@@ -381,14 +409,14 @@ fn accept_reply(invocation: &StoreInvocation, node: HostId, reply: redis::Value)
     })
 }
 
-fn classify_error(invocation: &StoreInvocation, node: HostId, error: RedisError) -> StoreError {
+fn classify_error(invocation: &StoreInvocation<'_>, node: HostId, error: RedisError) -> StoreError {
     // A crash can cut a response short.
     let is_malformed = error.kind() == ErrorKind::Parse && !error.to_string().contains("end of input");
 
     if is_refusal(&error) {
         invocation.fail(StoreError::Refused, error)
     } else if is_malformed {
-        malformed_response(node, invocation.op, error)
+        malformed_response(node, invocation.request, error)
     } else {
         invocation.fail(StoreError::Indeterminate, error)
     }

@@ -136,7 +136,7 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
     let ClientProtocol::Http(http) = parse(&SYSTEM_FILE.replace("[503]", conditions)).unwrap().protocol else {
         panic!()
     };
-    let op = Op::Put { key: Key(0), value: 1 };
+    let op = StoreRequest::KeyValue(Op::Put { key: Key(0), value: 1 });
     let placeholders = Placeholders::new(HostId(1), "").with("key", "k0");
 
     for (status, body, meaning) in [
@@ -150,7 +150,7 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
     ] {
         let response = hyper::Response::builder().status(status).body(body.to_owned()).unwrap();
         assert_eq!(
-            http.classify(&http.put, op, &response, &placeholders),
+            http.classify(http.template(op).unwrap(), op, &response, &placeholders),
             meaning,
             "{status} {body}"
         );
@@ -303,10 +303,13 @@ fn headers_of_a_request_extend_and_replace_those_of_the_protocol() {
         new: 2,
     };
     assert_eq!(
-        headers_of(cas),
+        headers_of(StoreRequest::KeyValue(cas)),
         ["accept: text/plain", r#"If-Match: "{expected}""#, "token: own"]
     );
-    assert_eq!(headers_of(Op::Get { key }), ["Token: shared", "accept: text/plain"]);
+    assert_eq!(
+        headers_of(StoreRequest::KeyValue(Op::Get { key })),
+        ["Token: shared", "accept: text/plain"]
+    );
 }
 
 #[test]
@@ -334,7 +337,7 @@ fn settings_of_other_protocols_are_validated() {
         ("kind = 'adapter', command = []", "no program"),
         (
             "kind = 'adapter', command = ['a'], model = 'queue', lock_session_ms = 1",
-            "a queue has no locks",
+            "a queue has no lock sessions",
         ),
         (
             "kind = 'adapter', command = ['a'], directory = 'absent'",

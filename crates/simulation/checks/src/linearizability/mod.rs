@@ -189,7 +189,7 @@ pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
         let operations = history
             .operations
             .iter()
-            .copied()
+            .cloned()
             .filter(|operation| !is_unmatched(operation))
             .collect();
         let report = check(&History { operations }, budget);

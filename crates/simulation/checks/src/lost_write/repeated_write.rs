@@ -40,9 +40,9 @@ pub fn explain_by_repeated_write(
     }
 
     let finding = RepeatedWrite {
-        repeated: *repeated,
-        overwrite: *overwrite,
-        read: *read,
+        repeated: repeated.clone(),
+        overwrite: overwrite.clone(),
+        read: read.clone(),
         names,
     };
     let certificate = Certificate {

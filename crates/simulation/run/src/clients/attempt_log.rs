@@ -2,6 +2,7 @@
 
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt};
+use schism_checks::history::Operation;
 use schism_sim::host::SimStateAccess;
 use schism_trace::HostId;
 use schism_trace::kv::Response;
@@ -40,10 +41,10 @@ impl AttemptRecord {
         }
     }
 
-    /// Describes the reply in a few words, or returns `None` if the run ended first.
-    pub fn describe_reply(&self) -> Option<String> {
+    /// Describes the reply to this attempt of `operation`, or returns `None` if the run ended first.
+    pub fn describe_reply(&self, operation: &Operation) -> Option<String> {
         self.reply.map(|(reply, end)| match reply {
-            ClientReply::Ok { outcome, .. } => outcome.to_string(),
+            ClientReply::Ok { outcome, .. } => operation.describe_response().unwrap_or_else(|| outcome.to_string()),
             ClientReply::Refused { hint: None } => "refused".into(),
             ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
             ClientReply::SessionExpired { .. } => "refused (session expired)".into(),

@@ -12,7 +12,7 @@ use super::shared_state::SharedClientState;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
 use litemap::LiteMap;
-use schism_checks::history::{Acknowledger, Operation, OperationStatus};
+use schism_checks::history::{Acknowledger, Operation, OperationStatus, Reply};
 use schism_scenario::ScriptedOp;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_trace::kv::{Command, Key, Op, RequestId, Response, Value};
@@ -68,6 +68,7 @@ struct OperationResult {
     status: OperationStatus,
     /// The hash of the response.
     hash: u64,
+    call_reply: Option<Reply>,
     attempts: u32,
 }
 
@@ -76,6 +77,7 @@ struct AttemptOutcome {
     reply: ClientReply,
     /// The hash of the response.
     hash: u64,
+    call_reply: Option<Reply>,
     /// Whether the command may take effect although it was not acknowledged.
     is_indeterminate: bool,
     /// Whether the node held a write for a long time before refusing it. This does not apply after the faults.
@@ -188,18 +190,19 @@ impl Client {
         let request_id = self.request_id;
         self.request_id.sequence += 1;
 
-        let invoked = Operation {
+        let mut operation = Operation {
             id,
             client: self.id,
             request_id,
             op,
+            call: None,
             planned,
             start: self.host.scenario_time(),
             end: ScenarioTime::NEVER,
             status: OperationStatus::Info,
             attempts: 0,
         };
-        let entry = self.shared.record_invocation(invoked);
+        let entry = self.shared.record_invocation(&mut operation);
 
         self.host.record(EventKind::Invoke {
             operation: id,
@@ -207,17 +210,13 @@ impl Client {
             request_id,
         });
 
-        let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
-        let completed = Operation {
-            status,
-            attempts,
-            end: self.host.scenario_time(),
-            ..invoked
-        };
-        self.shared.record_completion(entry, completed);
+        let result = self.send_with_retries(&operation).await;
+        operation.attempts = result.attempts;
+        operation.complete(self.host.scenario_time(), result.status, result.call_reply);
+        self.shared.record_completion(entry, &operation);
 
-        self.handle_completion(&completed, hash);
-        completed
+        self.handle_completion(&operation, result.hash);
+        operation
     }
 
     /// Records the end of `operation` in the trace, and updates what the client knows. `hash` is that of the response.
@@ -263,8 +262,8 @@ impl Client {
         self.seen.insert(op.key(), value);
     }
 
-    /// Retries a command until it is acknowledged, times out, or must not be sent again.
-    async fn send_with_retries(&mut self, id: u32, command: Command) -> OperationResult {
+    /// Retries `operation` until it is acknowledged, times out, or must not be sent again.
+    async fn send_with_retries(&mut self, operation: &Operation) -> OperationResult {
         let start = self.host.now();
         let deadline = start + self.shared.operation_timeout;
         let mut followed_hint = None;
@@ -272,6 +271,7 @@ impl Client {
         let mut result = OperationResult {
             status: OperationStatus::Fail,
             hash: 0,
+            call_reply: None,
             attempts: 0,
         };
 
@@ -284,14 +284,14 @@ impl Client {
             let timeout = remaining.min(self.shared.attempt_timeout);
             let preferred = self.nodes[self.preferred];
             let node = self.detour.take().unwrap_or(preferred);
-            let attempt = self.send_once(node, id, command, result.attempts, timeout).await;
+            let attempt = self.send_once(node, operation, result.attempts, timeout).await;
             result.attempts += 1;
             if attempt.is_indeterminate {
                 result.status = OperationStatus::Info;
             }
 
             // An acknowledgement is stored in `result`.
-            let next_step = self.handle_reply(node, id, &command, &attempt, &mut result);
+            let next_step = self.handle_reply(node, operation, attempt, &mut result);
             let ControlFlow::Continue(hint) = next_step else {
                 return result;
             };
@@ -317,27 +317,35 @@ impl Client {
         }
     }
 
-    /// Makes the attempt `number` of the operation `id`.
+    /// Makes the attempt `number` of `operation`.
     async fn send_once(
         &mut self,
         node: HostId,
-        id: u32,
-        command: Command,
+        operation: &Operation,
         number: u32,
         timeout: Duration,
     ) -> AttemptOutcome {
+        let command = Command {
+            request_id: operation.request_id,
+            op: operation.op,
+        };
         let attempt = OperationAttempt {
             client: &self.host,
             node,
             command,
+            call: operation.call.as_deref(),
             client_id: self.id,
-            operation: id,
+            operation: operation.id,
             number,
             timeout,
         };
         let sent_at = self.host.scenario_time();
         self.occupy(node, &command, sent_at + timeout);
-        let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
+        let AttemptResult {
+            reply,
+            hash,
+            call_reply,
+        } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
         self.occupy(node, &command, self.host.scenario_time());
 
         // The client stops following hints to a node that remains silent after the faults.
@@ -349,19 +357,20 @@ impl Client {
         let is_indeterminate = match reply {
             ClientReply::Unknown => true,
             // A refusal concerns one copy of a request. The node may accept another, before or afterwards.
-            ClientReply::Refused { .. } | ClientReply::SessionExpired { .. } => attempt.is_duplicated_write(),
+            ClientReply::Refused { .. } | ClientReply::SessionExpired { .. } => attempt.is_duplicated_update(),
             ClientReply::Ok { .. } | ClientReply::Failed => false,
         };
 
         // During the faults, a write that a node holds for long and then refuses is retried only if it may already
         // have taken effect.
         let elapsed = self.host.scenario_time() - sent_at;
-        let is_refused_write = command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
+        let is_refused_write = operation.is_update() && matches!(reply, ClientReply::Refused { .. });
         let is_late_refusal = is_refused_write && !is_after_faults && elapsed > self.shared.late_refusal;
 
         AttemptOutcome {
             reply,
             hash,
+            call_reply,
             is_indeterminate,
             is_late_refusal,
         }
@@ -380,9 +389,8 @@ impl Client {
     fn handle_reply(
         &mut self,
         node: HostId,
-        id: u32,
-        command: &Command,
-        attempt: &AttemptOutcome,
+        operation: &Operation,
+        attempt: AttemptOutcome,
         result: &mut OperationResult,
     ) -> ControlFlow<(), Option<HostId>> {
         match attempt.reply {
@@ -391,7 +399,7 @@ impl Client {
                 acknowledged_by,
                 term,
             } => {
-                self.record_ack(node, command, acknowledged_by);
+                self.record_ack(node, operation, acknowledged_by);
 
                 let by = Some(Acknowledger {
                     node: acknowledged_by,
@@ -399,6 +407,7 @@ impl Client {
                 });
                 result.status = OperationStatus::Ok { outcome, by };
                 result.hash = attempt.hash;
+                result.call_reply = attempt.call_reply;
                 ControlFlow::Break(())
             }
             // Report the failure. If the write takes effect nonetheless, a successful retry would hide that.
@@ -412,7 +421,7 @@ impl Client {
                 self.open_session_after(newest_session);
                 ControlFlow::Break(())
             }
-            ClientReply::Unknown if self.is_safe_to_repeat(id) => ControlFlow::Continue(None),
+            ClientReply::Unknown if self.is_safe_to_repeat(operation) => ControlFlow::Continue(None),
             ClientReply::Unknown => {
                 // A retry could execute the command twice. Send the next operation to another node.
                 self.leave(node);
@@ -421,17 +430,17 @@ impl Client {
         }
     }
 
-    fn is_safe_to_repeat(&self, id: u32) -> bool {
-        self.shared.properties.deduplicates_requests || self.shared.cluster.is_idempotent(id)
+    fn is_safe_to_repeat(&self, operation: &Operation) -> bool {
+        self.shared.properties.deduplicates_requests || self.shared.cluster.is_idempotent(operation)
     }
 
-    /// Records that `node` has served `command`, which `leader` acknowledged.
-    fn record_ack(&mut self, node: HostId, command: &Command, leader: HostId) {
+    /// Records that `node` has served `operation`, which `leader` acknowledged.
+    fn record_ack(&mut self, node: HostId, operation: &Operation, leader: HostId) {
         self.unanswered.remove(&node);
         if self.shared.topology.site_index(node) == self.shared.topology.site_index(self.host.id()) {
             self.prefer(node);
         }
-        if command.op.is_write() && self.shared.properties.capabilities.leader {
+        if operation.op.is_write() && self.shared.properties.capabilities.leader {
             self.host.sim_state().recorder().record_write_ack(leader);
         }
     }

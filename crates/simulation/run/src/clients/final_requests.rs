@@ -8,11 +8,12 @@ use super::client::Client;
 use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
 use crate::progress::Activity;
-use schism_checks::history::Operation;
+use schism_checks::history::{Operation, Progress};
+use schism_checks::workload::FinalReads;
 use schism_scenario::ScriptedOp;
 use schism_sim::host::SimStateAccess;
 use schism_trace::HostId;
-use schism_trace::kv::{Key, Op, Response, Value};
+use schism_trace::kv::{Key, Op, Value};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -201,7 +202,7 @@ impl Client {
             for earlier in shared.recovery.earlier_writes() {
                 let failed_write = self.retry_earlier_write(*earlier, node).await;
                 if let Some(write) = failed_write {
-                    self.record_failing_request(node, &shared.cluster.operation_name(&write));
+                    self.record_failing_request(node, write.kind());
                     return;
                 }
             }
@@ -215,7 +216,7 @@ impl Client {
             let is_last_attempt = self.host.scenario_time() >= deadline;
             let write = self.repeat_write(earlier.example, node, deadline).await;
 
-            let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
+            let is_rejected = write.progress() == Some(Progress::Contended);
             let is_acknowledged = write
                 .acknowledger()
                 .is_some_and(|by| by.node == node || !earlier.do_all_nodes_acknowledge);
@@ -277,7 +278,7 @@ impl Client {
             self.back_off().await;
 
             // The node may serve only some of the keys.
-            for key in (0..shared.keys).map(Key) {
+            for &key in &shared.object_keys {
                 shared.record_progress(self.host.scenario_time());
                 self.try_on(node, Op::Get { key }).await;
             }
@@ -317,7 +318,7 @@ impl Client {
         loop {
             let value = self.next_value();
             let write = self.probe(Op::Put { key, value }, None).await;
-            if write.is_acknowledged_write() || self.host.scenario_time() >= deadline {
+            if write.is_served() || self.host.scenario_time() >= deadline {
                 return;
             }
 
@@ -336,7 +337,8 @@ impl Client {
     fn has_any_write_succeeded_after_faults(&self) -> bool {
         let history = self.shared.history();
         let mut latest_first = history.operations.iter().rev();
-        latest_first.any(|operation| operation.start >= self.shared.quiet_from && operation.is_acknowledged_write())
+        let is_served_write = |operation: &Operation| operation.op.is_write() && operation.is_served();
+        latest_first.any(|operation| operation.start >= self.shared.quiet_from && is_served_write(operation))
     }
 
     /// Reads every key through `node`, again and again until that node serves requests or its time to recover has
@@ -382,8 +384,8 @@ impl Client {
         let failed_read = self.read_every_key(node, deadline).await;
 
         if let Some(read) = failed_read {
-            let request = match self.shared.cluster.describe_operation(read.id, read.op, None) {
-                Some(text) => text.request,
+            let request = match &read.call {
+                Some(call) => call.text.clone(),
                 None => format!("read of {}", read.op.key()),
             };
             self.record_failing_request(node, &request);
@@ -395,13 +397,14 @@ impl Client {
     async fn read_every_key(&mut self, node: HostId, deadline: ScenarioTime) -> Option<Operation> {
         let all_nodes = self.nodes.clone();
         // Eventually consistent replicas can differ, so a retry at another node is no substitute.
-        let replica = self.shared.compares_final_reads.then_some(node);
+        let is_compared = self.shared.compares_final_reads && self.shared.topology.serving_nodes().contains(node);
+        let replica = is_compared.then_some(node);
         if replica.is_some() {
             self.nodes = vec![node];
         }
 
         let mut failed_read = None;
-        for key in (0..self.shared.keys).map(Key) {
+        for key in self.shared.object_keys.clone() {
             self.prefer(node);
             failed_read = self.read_or_drain(key, replica, deadline).await;
             if failed_read.is_some() {
@@ -416,21 +419,19 @@ impl Client {
     /// Reads `key` once or, if reads consume values, until it is empty. Returns the read that failed, if any.
     async fn read_or_drain(&mut self, key: Key, replica: Option<HostId>, deadline: ScenarioTime) -> Option<Operation> {
         // A queue that returns more items than were ever written is broken, and may never become empty.
-        let max_reads = if self.shared.properties.reads_consume {
-            self.shared.max_writes + 1
-        } else {
-            1
+        let max_reads = match self.shared.cluster.workload().final_reads() {
+            FinalReads::Once => 1,
+            FinalReads::UntilEmpty => self.shared.max_writes + 1,
         };
 
         for _ in 0..max_reads {
             let read = self.read(key, replica, deadline).await;
-            let Some(response) = read.outcome() else {
+            let Some(progress) = read.progress() else {
                 return Some(read);
             };
 
             self.shared.record_progress(self.host.scenario_time());
-            let has_found_item = matches!(response, Response::Value(Some(_)));
-            if !has_found_item {
+            if progress != Progress::Made {
                 break;
             }
         }
@@ -451,7 +452,7 @@ impl Client {
     async fn probe(&mut self, op: Op, replica: Option<HostId>) -> Operation {
         let id = self.shared.allocate_id(self.id);
         if let Some(node) = replica {
-            self.shared.cluster.record_final_read(id, node);
+            self.shared.final_reads.borrow_mut().insert(id, node);
         }
 
         let operation = self.perform(id, self.host.scenario_time(), op).await;

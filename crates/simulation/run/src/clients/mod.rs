@@ -78,6 +78,8 @@ const END_CONDITION_INTERVAL: Duration = Duration::from_millis(20);
 pub struct ClientReport {
     /// The attempts of all clients, in the order in which they started.
     pub attempts: Vec<attempt_log::AttemptRecord>,
+    /// The replica that each final read of an eventually consistent system was sent to, by operation ID.
+    pub final_reads: BTreeMap<u32, HostId>,
     /// The nodes that did not serve after the faults, each with its problem.
     pub unserving_nodes: Vec<(HostId, String)>,
     /// The nodes that a membership change may have removed, and that were not added again.
@@ -324,6 +326,7 @@ impl ClusterSimulation {
     pub fn take_report(&self) -> ClientReport {
         ClientReport {
             attempts: self.shared.attempts.take(),
+            final_reads: self.shared.final_reads.take(),
             unserving_nodes: self.shared.recovery.take_failures(),
             invalid_response: self.shared.cluster.invalid_response(),
             absent_nodes: self.shared.absent_nodes.get(),

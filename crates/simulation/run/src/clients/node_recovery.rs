@@ -17,8 +17,7 @@ use schism_trace::kv::Op;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
-use std::mem::discriminant;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(crate) struct NodeRecovery {
@@ -47,7 +46,7 @@ impl Roles {
     /// Returns whether `operation` shows that `node` has resumed its role, or exchanged its only role for the other.
     fn is_role_shown(self, node: HostId, operation: &Operation, attempts: &AttemptLog) -> bool {
         let was_reader = self.readers.contains(node);
-        let is_read = !operation.op.is_write();
+        let is_read = !is_write(operation);
         let is_of_earlier_role = is_read == was_reader;
 
         let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
@@ -68,29 +67,29 @@ pub(super) struct EarlierWrite {
 }
 
 /// The operations that were acknowledged before the first fault, each with the node that did so.
-struct EarlyAcks(Vec<(Op, HostId)>);
+struct EarlyAcks<'a>(Vec<(&'a Operation, HostId)>);
 
-impl EarlyAcks {
-    fn new(history: &History, first_fault: ScenarioTime) -> EarlyAcks {
+impl EarlyAcks<'_> {
+    fn new(history: &History, first_fault: ScenarioTime) -> EarlyAcks<'_> {
         let early = history
             .operations
             .iter()
             .filter(|operation| operation.end <= first_fault);
-        let acks = early.filter_map(|operation| Some((operation.op, operation.acknowledger()?.node)));
+        let acks = early.filter_map(|operation| Some((operation, operation.acknowledger()?.node)));
         EarlyAcks(acks.collect())
     }
 
     /// Returns the nodes that acknowledged one of the selected operations.
-    fn acknowledgers(&self, is_selected: impl Fn(&Op) -> bool) -> HostSet {
-        let selected = self.0.iter().filter(|(op, _)| is_selected(op));
+    fn acknowledgers(&self, is_selected: impl Fn(&Operation) -> bool) -> HostSet {
+        let selected = self.0.iter().filter(|(operation, _)| is_selected(operation));
         selected.map(|(_, node)| *node).collect()
     }
 
     /// Returns `true` if no key was served by more than one node.
     fn is_sharded(&self) -> bool {
         let mut owners = BTreeMap::new();
-        for (op, node) in &self.0 {
-            let owner = *owners.entry(op.key()).or_insert(node);
+        for (operation, node) in &self.0 {
+            let owner = *owners.entry(operation.key()).or_insert(node);
             if owner != node {
                 return false;
             }
@@ -103,19 +102,26 @@ impl EarlyAcks {
         // If each key has its own node, the others need not acknowledge the one key that a client writes at the end.
         let is_sharded = self.is_sharded();
 
-        let mut writes: Vec<EarlierWrite> = Vec::new();
-        for &(example, _) in self.0.iter().filter(|(op, _)| op.is_write()) {
-            let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
-            if !writes.iter().any(|known| is_same_kind(&known.example)) {
-                let do_all_nodes_acknowledge = !is_sharded && self.acknowledgers(is_same_kind).len() == node_count;
+        let mut kinds = BTreeSet::new();
+        let mut writes = Vec::new();
+        for (example, _) in self.0.iter().filter(|(operation, _)| is_write(operation)) {
+            let is_new_kind = kinds.insert(example.kind());
+            if is_new_kind {
+                let nodes = self.acknowledgers(|other| other.kind() == example.kind());
                 writes.push(EarlierWrite {
-                    example,
-                    do_all_nodes_acknowledge,
+                    example: example.op,
+                    do_all_nodes_acknowledge: !is_sharded && nodes.len() == node_count,
                 });
             }
         }
         writes
     }
+}
+
+/// Returns whether `operation` is an update that a client can repeat by writing. It sends all others, including a dequeue,
+/// by reading.
+fn is_write(operation: &Operation) -> bool {
+    operation.op.is_write() && operation.is_update()
 }
 
 impl Baseline {
@@ -128,8 +134,8 @@ impl Baseline {
 
         let first_fault = first_event_time(host, |kind| matches!(kind, EventKind::FaultStart { .. }));
         let acks = EarlyAcks::new(history, first_fault.unwrap_or(ScenarioTime::NEVER));
-        let readers = acks.acknowledgers(|op| !op.is_write());
-        let writers = acks.acknowledgers(Op::is_write);
+        let readers = acks.acknowledgers(|operation| !is_write(operation));
+        let writers = acks.acknowledgers(is_write);
 
         // An operator's command may have moved all keys away from a node.
         let has_command = || first_event_time(host, |kind| *kind == EventKind::CommandStart).is_some();

@@ -8,12 +8,15 @@ use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
 use schism_checks::history::{History, Operation};
+use schism_checks::workload::LastCalls;
 use schism_faults::topology::Topology;
 use schism_sim::sim::SimulationSpec;
+use schism_trace::kv::{Key, Op};
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{HostId, HostSet};
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, Ref, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +71,8 @@ pub(crate) struct SharedClientState {
     pub clients: u32,
     /// The number of keys.
     pub keys: u32,
+    /// One key of the script for each object of the workload.
+    pub object_keys: Vec<Key>,
     /// The time at which the script and all finite faults have ended.
     pub quiet_from: ScenarioTime,
     pub all_faults_end: bool,
@@ -75,6 +80,8 @@ pub(crate) struct SharedClientState {
     pub compares_final_reads: bool,
     /// The time at which the final reads start.
     pub final_reads_from: ScenarioTime,
+    /// See [`ClientReport::final_reads`](super::ClientReport::final_reads).
+    pub final_reads: RefCell<BTreeMap<u32, HostId>>,
     /// The time that the system may take to recover.
     pub recovery_limit: Cell<Duration>,
     /// The duration of the warm-up.
@@ -95,6 +102,8 @@ pub(crate) struct SharedClientState {
     pub sale: Option<SaleDispatcher>,
     /// The history so far. An operation is recorded with an unknown outcome when it is invoked.
     history: RefCell<History>,
+    last_calls: RefCell<LastCalls>,
+    seed: u64,
     ready: Cell<u32>,
     finished: Cell<u32>,
 }
@@ -124,6 +133,10 @@ impl SharedClientState {
         let range_start = |range: u32| Cell::new(load.first_free_id() + range * IDS_PER_CLIENT);
         let next_ids = (0..=load.client_count()).map(range_start).collect();
 
+        let mut objects = BTreeSet::new();
+        let is_new_object = |key: &Key| objects.insert(cluster.workload().object(Op::Get { key: *key }));
+        let object_keys = (0..load.keys).map(Key).filter(is_new_object).collect();
+
         SharedClientState {
             cluster,
             properties,
@@ -144,10 +157,12 @@ impl SharedClientState {
             max_writes: load.expected_operations(),
             clients: load.client_count(),
             keys: load.keys,
+            object_keys,
             quiet_from,
             all_faults_end,
             compares_final_reads: convergence.is_some(),
             final_reads_from,
+            final_reads: RefCell::default(),
             recovery_limit: Cell::new(load.recovery),
             warm_up: Cell::default(),
             failover: failover.unwrap_or_default(),
@@ -160,6 +175,8 @@ impl SharedClientState {
                 .is_ticket_sale
                 .then(|| SaleDispatcher::new(&load.script, customers)),
             history: RefCell::default(),
+            last_calls: RefCell::default(),
+            seed: spec.seed,
             ready: Cell::new(0),
             finished: Cell::new(0),
         }
@@ -202,18 +219,22 @@ impl SharedClientState {
         self.history.borrow()
     }
 
-    /// Records an invocation and returns its index in the history.
-    pub(crate) fn record_invocation(&self, operation: Operation) -> usize {
+    /// Chooses the request of `operation` and records its invocation. Returns its index in the history.
+    pub(crate) fn record_invocation(&self, operation: &mut Operation) -> usize {
+        let last_calls = self.last_calls.borrow();
+        operation.call = last_calls.next_call(self.cluster.workload(), self.seed, operation);
+
         let operations = &mut self.history.borrow_mut().operations;
-        operations.push(operation);
+        operations.push(operation.clone());
         operations.len() - 1
     }
 
     /// Records the result of the operation at `index`.
-    pub(crate) fn record_completion(&self, index: usize, operation: Operation) {
-        self.history.borrow_mut().operations[index] = operation;
+    pub(crate) fn record_completion(&self, index: usize, operation: &Operation) {
+        self.history.borrow_mut().operations[index] = operation.clone();
+        self.last_calls.borrow_mut().record(self.cluster.workload(), operation);
         if let Some(sale) = &self.sale {
-            sale.on_completed(&operation);
+            sale.on_completed(operation);
         }
     }
 

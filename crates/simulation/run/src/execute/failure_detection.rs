@@ -3,25 +3,22 @@
 
 use crate::clients::{EndCondition, InterimReport};
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
-use crate::systems::target_and_checker::RunTarget;
+use crate::systems::run_target::RunTarget;
 use crate::verdict::exit_causes::ExitCauses;
 use crate::verdict::process_failures;
 use schism_checks::history::History;
-use schism_checks::{OperationNames, SearchBudget, linearizability, lost_write};
+use schism_checks::{OperationNames, lost_write};
 use schism_sim::sim::{SimOutput, SimProgress, SimulationSpec};
 use schism_trace::time::ScenarioTime;
 
-/// The search steps of one evaluation. The final check decides a history that needs more.
-const MAX_STEPS: u64 = 10_000;
 /// The share of the recovery deadline after which the final reads of a failed run are abandoned, as a divisor.
 const RECOVERY_DIVISOR: u32 = 4;
 
-/// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
-/// is not linearizable. The checks of the trace and of other models run only at the end.
+/// Returns the condition that a process, an assertion or a response has failed, or that the workload has refuted the
+/// history. The checks of the trace run only at the end.
 pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let spec = plan.spec.clone();
     let cluster = target.cluster.clone();
-    let is_key_value = target.checker.is_none();
     let quiet_from = spec.quiet_period_start();
 
     Box::new(move |progress, history, clients| {
@@ -36,7 +33,7 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
             return true;
         }
 
-        let is_history_invalid = is_key_value && !is_linearizable(history);
+        let is_history_invalid = cluster.workload().is_refuted(history);
         is_history_invalid && !needs_more_reads(history, &clients, progress.now, quiet_from)
     })
 }
@@ -87,14 +84,6 @@ fn has_failed_process(
 
     process_failures::check_panics(&output, &output.panics).is_some()
         || process_failures::check_exits(&causes).is_some()
-}
-
-fn is_linearizable(history: &History) -> bool {
-    let budget = SearchBudget {
-        steps: MAX_STEPS,
-        ..SearchBudget::default()
-    };
-    linearizability::check(history, budget).is_linearizable() != Some(false)
 }
 
 /// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it

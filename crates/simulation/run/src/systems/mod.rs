@@ -8,19 +8,21 @@ pub mod client_protocol;
 mod properties;
 pub mod registry;
 mod role_names;
+pub(crate) mod run_target;
 mod system_under_test;
-pub(crate) mod target_and_checker;
 
-use schism_checks::history::Operation;
+use crate::KeyValueWorkload;
+use schism_checks::history::{Access, Call, Operation, Reply};
+use schism_checks::workload::Workload;
 use schism_faults::effect::Members;
 use schism_scenario::{BootstrapPolicy, RunSettings};
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::executor::process_table::NodePanic;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::rpc_transport::RpcError;
-use schism_trace::kv::{Command, Key, Op, Response, Value};
+use schism_trace::kv::{Command, Key, Response, Value};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
+use schism_trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding, rng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -41,6 +43,11 @@ pub use system_under_test::SystemUnderTest;
 pub trait Cluster: SystemUnderTest {
     /// Returns the properties of the system, which do not change during a run.
     fn properties(&self) -> SystemProperties;
+
+    /// Returns the requests that clients send, and the check of their responses.
+    fn workload(&self) -> &dyn Workload {
+        &KeyValueWorkload
+    }
 
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
@@ -70,15 +77,9 @@ pub trait Cluster: SystemUnderTest {
         Box::pin(attempt.call())
     }
 
-    /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`. `outcome`
-    /// is its result in the history, if it has one.
-    fn describe_operation(&self, _operation: u32, _op: Op, _outcome: Option<Response>) -> Option<OperationText> {
-        None
-    }
-
-    /// Returns `true` if executing the operation with this ID twice has the same effect as executing it once. A client
+    /// Returns `true` if executing `operation` twice has the same effect as executing it once. A client
     /// may then retry it after [`ClientReply::Unknown`], even if the system does not deduplicate requests.
-    fn is_idempotent(&self, _operation: u32) -> bool {
+    fn is_idempotent(&self, _operation: &Operation) -> bool {
         false
     }
 
@@ -97,13 +98,11 @@ pub trait Cluster: SystemUnderTest {
         None
     }
 
-    /// Describes each part of the system's workload that the run left untested. Any entry makes the run inconclusive.
+    /// Describes each part of the system that the run left untested, if the history does not show that. Any entry makes
+    /// the run inconclusive.
     fn find_untested(&self) -> Vec<String> {
         Vec::new()
     }
-
-    /// Records that the operation with this ID is about to read the converged state of `node`.
-    fn record_final_read(&self, _operation: u32, _node: HostId) {}
 
     /// Checks the system's own invariants. Called between the steps of the simulator.
     fn check_invariants(&self, _now: ScenarioTime) {}
@@ -118,29 +117,6 @@ pub trait Cluster: SystemUnderTest {
     fn failed_assertion(&self) -> Option<NodePanic> {
         None
     }
-}
-
-impl dyn Cluster {
-    /// Returns the kind of an operation in the system's own terms, such as `put` or `acquire`.
-    pub(crate) fn operation_name(&self, operation: &Operation) -> String {
-        let text = self.describe_operation(operation.id, operation.op, None);
-        let request = text.map_or_else(|| operation.op.to_string(), |text| text.request);
-        request
-            .chars()
-            .take_while(|c| c.is_alphanumeric() || *c == '_')
-            .collect()
-    }
-}
-
-/// An operation as reports show it.
-#[derive(Debug, Clone)]
-pub struct OperationText {
-    /// The key. Operations on different keys are independent.
-    pub key: u64,
-    /// The request that the nodes receive.
-    pub request: String,
-    /// The response, if there was one and the system can describe it.
-    pub response: Option<String>,
 }
 
 /// An administrator's request to change the members of a cluster.
@@ -214,6 +190,8 @@ pub struct OperationAttempt<'a> {
     pub node: HostId,
     /// The command, which is the same in every attempt.
     pub command: Command,
+    /// The request to send in place of the command's operation, if the system is not a key-value store.
+    pub call: Option<&'a Call>,
     /// The client's number, counted across all sites.
     pub client_id: u32,
     /// The ID of the operation in the history.
@@ -228,12 +206,31 @@ pub struct OperationAttempt<'a> {
 pub type AttemptFuture<'a> = Pin<Box<dyn Future<Output = AttemptResult> + 'a>>;
 
 /// The result of one attempt at a client operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttemptResult {
     /// The reply, as seen by the client.
     pub reply: ClientReply,
     /// The hash of the response, for the trace.
     pub hash: u64,
+    /// The response to [`OperationAttempt::call`], if that was acknowledged.
+    pub call_reply: Option<Reply>,
+}
+
+impl AttemptResult {
+    /// Creates the result of an [`OperationAttempt::call`] that `node` has acknowledged in `term`. The client's script
+    /// continues as if its operation had returned `outcome`.
+    pub fn from_call_reply(reply: Reply, outcome: Response, node: HostId, term: u64) -> AttemptResult {
+        let text = reply.text.as_deref().unwrap_or_default();
+        AttemptResult {
+            reply: ClientReply::Ok {
+                outcome,
+                acknowledged_by: node,
+                term,
+            },
+            hash: rng::hash_bytes(0, text.as_bytes()),
+            call_reply: Some(reply),
+        }
+    }
 }
 
 impl From<ClientReply> for AttemptResult {
@@ -245,7 +242,11 @@ impl From<ClientReply> for AttemptResult {
             | ClientReply::SessionExpired { .. }
             | ClientReply::Unknown => 0,
         };
-        AttemptResult { reply, hash }
+        AttemptResult {
+            reply,
+            hash,
+            call_reply: None,
+        }
     }
 }
 
@@ -258,9 +259,17 @@ impl OperationAttempt<'_> {
         }
     }
 
-    /// Returns whether this is a write whose request the network has duplicated.
-    pub(crate) fn is_duplicated_write(&self) -> bool {
-        self.command.op.is_write()
+    /// Returns whether the request can change the state of the system.
+    pub fn is_update(&self) -> bool {
+        match self.call {
+            Some(call) => call.access != Access::Read,
+            None => self.command.op.is_write(),
+        }
+    }
+
+    /// Returns whether this is an update whose request the network has duplicated.
+    pub(crate) fn is_duplicated_update(&self) -> bool {
+        self.is_update()
             && self
                 .client
                 .sim_state()

@@ -17,8 +17,6 @@ pub struct SystemProperties {
     /// Whether [`Cluster::node_state`](super::Cluster::node_state) returns the state of each replica. Otherwise, clients
     /// compare the replicas by reading them.
     pub exposes_state: bool,
-    /// Whether a read removes the value that it returns, as in a queue. The final reads then continue until none is left.
-    pub reads_consume: bool,
     /// Whether at most one node may report that it leads a given term. Dual-primary, for example, counts takeovers per
     /// node instead. Raft's own checks cover the systems that record a log.
     pub has_unique_terms: bool,

@@ -1,6 +1,6 @@
 //! The systems under test, and the registry in which commands and files find them by name.
 
-use super::target_and_checker::{ModelChecker, RunTarget};
+use super::run_target::RunTarget;
 use crate::systems::{Cluster, Deployment};
 use schism_scenario::{RunSettings, SystemExpectation};
 use serde::Serialize;
@@ -53,12 +53,10 @@ pub struct ExternalProgram {
     pub inputs: Vec<std::path::PathBuf>,
 }
 
-/// A new cluster and an optional checker for its history.
+/// A new cluster.
 pub struct SystemInstance {
     /// The cluster.
     pub cluster: Arc<dyn Cluster>,
-    /// See [`RunTarget::checker`].
-    pub checker: Option<Arc<dyn ModelChecker>>,
 }
 
 impl<C: Cluster + 'static> From<C> for SystemInstance {
@@ -66,7 +64,6 @@ impl<C: Cluster + 'static> From<C> for SystemInstance {
         // Avoid `Arc::new`, which clippy flags because a cluster is not `Send` or `Sync`.
         SystemInstance {
             cluster: Arc::from(Box::new(cluster) as Box<dyn Cluster>),
-            checker: None,
         }
     }
 }
@@ -188,11 +185,10 @@ impl System {
 
     /// Creates a new cluster for one run with `settings`, which must be valid.
     pub fn instantiate(self, settings: &RunSettings) -> RunTarget {
-        let SystemInstance { cluster, checker } = (self.0.factory)(settings, &Deployment::new(settings));
+        let SystemInstance { cluster } = (self.0.factory)(settings, &Deployment::new(settings));
         RunTarget {
             name: self.name().to_owned(),
             cluster,
-            checker,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::counts::RunCounts;
 use super::exit_causes::ExitCauses;
-use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
+use super::findings::{FailedAssertion, InvalidResponse};
 use super::inconclusive::fault_classification::skipped_faults;
 use super::inconclusive::fault_status::{FaultResult, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
@@ -14,13 +14,14 @@ use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
 use crate::metrics::write_outages;
 use crate::plan::RunPlan;
-use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use crate::systems::{Cluster, Observability};
+use crate::systems::Observability;
+use crate::systems::run_target::{RunOptions, RunTarget};
 use crate::{RunError, metrics};
-use schism_checks::history::{History, OperationStatus};
+use schism_checks::history::{History, Operation, OperationStatus};
 use schism_checks::leader_tenures::LeaderOverlap;
 use schism_checks::split_brain::{SplitBrainParams, SplitBrainReport};
-use schism_checks::{Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability, lost_write};
+use schism_checks::workload::{HistoryInput, HistoryReport};
+use schism_checks::{Certificate, CheckName, OperationNames, Seconds, Verdict, Violation};
 use schism_faults::kinds::FaultKind;
 use schism_faults::schedule::{Fault, Origin};
 use schism_scenario::{CoveragePoint, RunSpec};
@@ -66,7 +67,7 @@ pub fn check_run(
     let (outcome, reasons) = input.decide(results, &concurrent_leaders, &counts);
     let exits = input.explained_exits().cloned().collect();
 
-    let mut run = CompletedRun {
+    Ok(CompletedRun {
         spec,
         plan,
         outcome,
@@ -75,10 +76,9 @@ pub fn check_run(
         trace: output.trace,
         history,
         attempts: clients.attempts,
+        final_reads: clients.final_reads,
         split_brains,
         concurrent_leaders,
-        requests: BTreeMap::new(),
-        responses: BTreeMap::new(),
         reasons,
         coverage: counts.coverage,
         bytes_between_nodes: output.bytes_between_nodes,
@@ -86,25 +86,7 @@ pub fn check_run(
         exits,
         inputs: output.inputs,
         program_output: output.program_output,
-    };
-    if target.checker.is_some() {
-        add_operation_texts(&mut run, &*target.cluster);
-    }
-    Ok(run)
-}
-
-/// Adds the requests and responses for which the history of a model other than the key-value store has placeholders.
-fn add_operation_texts(run: &mut CompletedRun, cluster: &dyn Cluster) {
-    for operation in &run.history.operations {
-        let Some(text) = cluster.describe_operation(operation.id, operation.op, operation.outcome()) else {
-            continue;
-        };
-
-        run.requests.insert(operation.id, text.request);
-        if let Some(response) = text.response {
-            run.responses.insert(operation.id, format!("{response:.200}"));
-        }
-    }
+    })
 }
 
 /// Returns `spec` with the faults and operations that the simulation has had.
@@ -122,13 +104,16 @@ fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
 /// The results of the checks of the history.
 #[derive(Default)]
 struct HistoryResults {
-    model: ModelCheckResult,
+    model: HistoryReport,
+    /// Whether a lost update would have been reported as such.
+    is_loss_decided: bool,
     split_brains: Vec<LeaderOverlap>,
     two_writers: Duration,
 }
 
 struct CheckResults {
     is_model_checked: bool,
+    is_loss_decided: bool,
     violations: Vec<Violation>,
     split_brains: Vec<LeaderOverlap>,
     two_writers: Duration,
@@ -152,7 +137,8 @@ impl CheckInput<'_> {
         let mut reasons = self.inconclusive_reasons(&results, &faults, &counts.coverage);
         reasons.extend(self.find_untested_leader(leaders));
 
-        let (mut table, missing_evidence) = promised_properties::list(self, &results.recovery.evidence, &faults);
+        let (mut table, missing_evidence) =
+            promised_properties::list(self, results.is_loss_decided, &results.recovery.evidence, &faults);
         let no_violations = &[];
         table.apply(&missing_evidence, self.model_property(), no_violations);
 
@@ -194,6 +180,7 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let HistoryResults {
             model,
+            is_loss_decided,
             split_brains,
             two_writers,
         } = self.check_history(options)?;
@@ -205,7 +192,7 @@ impl CheckInput<'_> {
             self.retain_violations_of_prefix(&mut violations);
             RecoveryResults::for_early_end()
         } else {
-            self.check_recovery(model.linearizable, &mut violations)
+            self.check_recovery(model.is_valid, &mut violations)
         };
 
         if self.clients.invalid_response.is_some() {
@@ -213,7 +200,8 @@ impl CheckInput<'_> {
             violations.retain(|violation| violation.check.is_safety());
         }
         Ok(CheckResults {
-            is_model_checked: model.linearizable.is_some(),
+            is_model_checked: model.is_valid.is_some(),
+            is_loss_decided,
             violations,
             split_brains,
             two_writers,
@@ -223,63 +211,47 @@ impl CheckInput<'_> {
 
     /// Checks the history against the system's model.
     fn check_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
-        let Some(checker) = &self.target.checker else {
-            return self.check_key_value_history(options);
+        let workload = self.target.cluster.workload();
+        let input = HistoryInput {
+            history: self.history,
+            final_reads: &self.clients.final_reads,
+            trace: &self.output.trace,
+            names: self.operation_names(),
+            budget: options.budget,
         };
-        let model = if self.clients.has_ended_early && !checker.accepts_prefix() {
-            ModelCheckResult::default()
-        } else {
-            checker
-                .check(self.history, options.budget)
-                .map_err(RunError::invalid_witness)?
-        };
-
-        // The writes of other models need not conflict, so they are only measured.
-        Ok(HistoryResults {
-            model,
-            split_brains: Vec::new(),
-            two_writers: self.check_split_brain(&BTreeSet::new()).two_writers,
-        })
-    }
-
-    fn check_key_value_history(&self, options: &RunOptions) -> Result<HistoryResults, RunError> {
-        let history = self.history;
-        let report = linearizability::check(history, options.budget);
-        linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
 
         // A violation in the warm-up points to a wrong description of the system. The rest of the history then says
         // nothing about the system.
-        if let Some(violation) = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget) {
-            let model = ModelCheckResult {
-                linearizable: Some(false),
-                violations: vec![violation],
-            };
+        let trial = warm_up_trial::check(workload, &input, &self.clients.warm_up_exchanges);
+        if let Some(violation) = trial.map_err(RunError::invalid_witness)? {
             return Ok(HistoryResults {
-                model,
+                model: HistoryReport::from_violations(vec![violation]),
                 ..HistoryResults::default()
             });
         }
+        let mut model = workload.check(&input).map_err(RunError::invalid_witness)?;
 
-        let mut non_linearizable_keys = BTreeSet::new();
-        non_linearizable_keys.extend(report.witnesses().map(|witness| witness.key));
-        let split_brain = self.check_split_brain(&non_linearizable_keys);
-        let mut violations = split_brain.violations;
-
-        // A linearizable history has no lost writes.
-        if !non_linearizable_keys.is_empty() {
-            let has_split_brain = !violations.is_empty();
-            violations.extend(self.explain_missing_writes(has_split_brain));
-        }
-        for witness in report.witnesses() {
-            violations.push(linearizability_violation(witness, history));
+        // Only a linearizable system promises a single writer. In any other, two writers are only measured.
+        let mut split_brain = self.check_split_brain(&model.non_linearizable_keys);
+        if workload.property() != CheckName::Linearizability {
+            split_brain.violations.clear();
+            split_brain.periods.clear();
         }
 
-        let model = ModelCheckResult {
-            linearizable: report.is_linearizable(),
-            violations,
+        // A valid history has no lost updates.
+        let lost_updates = if model.is_valid == Some(false) {
+            workload.find_lost_updates(&input, !split_brain.violations.is_empty())
+        } else {
+            Some(Vec::new())
         };
+        let is_loss_decided = lost_updates.is_some();
+
+        let mut causes = split_brain.violations;
+        causes.extend(lost_updates.unwrap_or_default());
+        model.violations.splice(0..0, causes);
         Ok(HistoryResults {
             model,
+            is_loss_decided,
             split_brains: split_brain.periods,
             two_writers: split_brain.two_writers,
         })
@@ -294,33 +266,7 @@ impl CheckInput<'_> {
         schism_checks::split_brain::check(self.history, &self.output.trace, &params)
     }
 
-    /// Returns the lost writes, and the repeated writes that make others seem lost.
-    fn explain_missing_writes(&self, has_split_brain: bool) -> Vec<Violation> {
-        let history = self.history;
-        let names = self.operation_names();
-        let missing_writes = lost_write::check(history, names);
-        if has_split_brain {
-            return missing_writes;
-        }
-
-        // Without a split-brain, a write is reported as lost only if nothing else explains its absence.
-        let mut violations = Vec::new();
-        let mut repeated_writes = BTreeSet::new();
-        for missing in missing_writes {
-            if let Some(repeated) = lost_write::explain_by_repeated_write(&missing, history, &self.output.trace, names)
-            {
-                let is_new = repeated_writes.insert(repeated.certificate.operations[0]);
-                if is_new {
-                    violations.push(repeated);
-                }
-            } else if !lost_write::may_be_stale_read(&missing, history) {
-                violations.push(missing);
-            }
-        }
-        violations
-    }
-
-    fn operation_names(&self) -> OperationNames {
+    pub(super) fn operation_names(&self) -> OperationNames {
         if self.uses_node_protocol() {
             OperationNames::WriteRead
         } else {
@@ -332,7 +278,7 @@ impl CheckInput<'_> {
     fn check_protocol(&self, violations: &mut Vec<Violation>) {
         let trace = &self.output.trace;
         if self.uses_node_protocol() {
-            let key_value_history = self.target.checker.is_none().then_some(self.history);
+            let key_value_history = self.history.is_key_value().then_some(self.history);
             let broken_rules =
                 schism_checks::raft::check_reported(trace, key_value_history, self.spec.report_options());
             // A broken rule comes first, because it explains what the clients saw.
@@ -584,18 +530,6 @@ fn describe_exit(exit: &NodeExit) -> String {
     )
 }
 
-fn linearizability_violation(witness: &linearizability::Witness, history: &History) -> Violation {
-    Violation {
-        check: CheckName::Linearizability,
-        certificate: Certificate {
-            finding: NonLinearizable::new(witness, history).into(),
-            operations: witness.operations.clone(),
-            at: Some(witness.at),
-            ..Certificate::default()
-        },
-    }
-}
-
 /// Converts a failed assertion into a violation that refers to the last two operations before it.
 fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     // A scripted test can invoke an operation 1 ns after the current time.
@@ -631,7 +565,20 @@ fn run_digest(trace: &Trace, history: &History) -> digest::Digest {
         hasher.add(event);
     }
     for operation in &history.operations {
-        hasher.add(operation);
+        // The request of another model follows from these fields, and the trace has the hash of its response.
+        let Operation {
+            id,
+            client,
+            request_id,
+            op,
+            call: _,
+            planned,
+            start,
+            end,
+            status,
+            attempts,
+        } = operation;
+        hasher.add(&(id, client, request_id, op, planned, start, end, status, attempts));
     }
     hasher.finish()
 }

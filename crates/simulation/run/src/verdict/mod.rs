@@ -1,6 +1,7 @@
 //! Checks the output of a simulation, and decides the verdict.
 //!
 //! * [`checks`]: runs all checks.
+//! * `key_value_workload`: those of the history of a key-value store.
 //! * `recovery_checks`: those of availability during the faults, and of recovery after them.
 //! * `warm_up_trial`: finds violations that point to a wrong description of the system.
 //! * `process_failures`: checks of panics and of nodes that cannot start.
@@ -23,6 +24,7 @@ mod data_loss;
 pub(crate) mod exit_causes;
 mod findings;
 pub mod inconclusive;
+pub(crate) mod key_value_workload;
 mod membership_history;
 mod node_events;
 pub(crate) mod outcome;

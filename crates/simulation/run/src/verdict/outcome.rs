@@ -7,7 +7,7 @@ use super::second_leaders::ConcurrentLeaders;
 use crate::clients::attempt_log::AttemptRecord;
 use crate::plan::RunPlan;
 use crate::systems::RoleNames;
-use schism_checks::history::{History, Operation};
+use schism_checks::history::History;
 use schism_checks::leader_tenures::LeaderOverlap;
 use schism_checks::{CheckName, Verdict, Violation};
 use schism_faults::kinds::FaultKindId;
@@ -46,14 +46,12 @@ pub struct CompletedRun {
     pub history: History,
     /// The attempts of the clients, in the order in which they started.
     pub attempts: Vec<AttemptRecord>,
+    /// See [`ClientReport::final_reads`](crate::clients::ClientReport::final_reads).
+    pub final_reads: BTreeMap<u32, HostId>,
     /// The split-brains, each from its second write until one of its nodes stops acting as leader.
     pub split_brains: Vec<LeaderOverlap>,
     /// All pairs of nodes that were leader at the same time, with or without a split-brain.
     pub concurrent_leaders: Vec<ConcurrentLeaders>,
-    /// The request that each operation in `history` stands for, by operation ID. Empty for a key-value store.
-    pub requests: BTreeMap<u32, String>,
-    /// The responses to those requests, abbreviated, if the system can describe them.
-    pub responses: BTreeMap<u32, String>,
     /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
     /// [`RunOutcome::inconclusive`].
     pub reasons: Vec<InconclusiveReason>,
@@ -78,21 +76,6 @@ impl CompletedRun {
         self.outcome.decide(&self.reasons);
     }
 
-    /// Describes the request of `operation` in the terms of the workload, such as `put k0=3`.
-    pub fn describe_request(&self, operation: &Operation) -> String {
-        self.requests
-            .get(&operation.id)
-            .cloned()
-            .unwrap_or_else(|| operation.op.to_string())
-    }
-
-    /// Describes the response to an acknowledged `operation` of a model other than the key-value store, for which the
-    /// history holds only a placeholder. Returns `None` for a key-value store.
-    pub fn describe_model_response(&self, operation: &Operation) -> Option<&str> {
-        let response = self.responses.get(&operation.id).map_or("ok", String::as_str);
-        self.requests.contains_key(&operation.id).then_some(response)
-    }
-
     /// Returns the node to which each operation was first sent, by operation ID.
     pub fn first_attempted_nodes(&self) -> BTreeMap<u32, HostId> {
         let mut nodes = BTreeMap::new();
@@ -115,6 +98,19 @@ impl CompletedRun {
             ..*op
         };
         self.plan.load.script.iter().map(pin).collect()
+    }
+
+    /// Returns the request that was sent for each operation of the script, unless it is that operation itself.
+    fn scripted_requests(&self) -> BTreeMap<u32, String> {
+        let mut requests = BTreeMap::new();
+        for operation in &self.history.operations {
+            if let Some(call) = &operation.call
+                && !self.plan.is_probe(operation)
+            {
+                requests.insert(operation.id, call.text.clone());
+            }
+        }
+        requests
     }
 
     /// Returns the leaders under which the run's first violation occurred, or those that the run had to have.
@@ -154,6 +150,7 @@ impl CompletedRun {
             system: self.outcome.system.clone(),
             verdict,
             inputs: (&self.inputs).into(),
+            requests: self.scripted_requests(),
         }
     }
 }

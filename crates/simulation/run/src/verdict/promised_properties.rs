@@ -9,6 +9,7 @@ use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
 use schism_checks::CheckName::{self, *};
 use schism_checks::format_seconds;
 use schism_checks::history::Operation;
+use schism_checks::workload::FinalReads;
 use schism_scenario::AckScope;
 use schism_trace::{EventKind, HostSet, Role};
 
@@ -48,8 +49,10 @@ struct TableBuilder<'a> {
 }
 
 /// Returns the table as it is if no check fails, and a reason for each promised property that lacks evidence.
+/// `is_loss_decided` is whether a lost update would have been reported as such.
 pub(super) fn list(
     input: &CheckInput<'_>,
+    is_loss_decided: bool,
     recovery: &RecoveryEvidence,
     faults: &[FaultResult],
 ) -> (PropertyTable, Vec<InconclusiveReason>) {
@@ -58,7 +61,7 @@ pub(super) fn list(
         table: PropertyTable::default(),
         reasons: Vec::new(),
     };
-    builder.add_history_properties();
+    builder.add_history_properties(is_loss_decided);
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
 
@@ -174,30 +177,60 @@ impl TableBuilder<'_> {
     }
 
     /// Adds the properties that are checked on the responses to the clients.
-    fn add_history_properties(&mut self) {
+    fn add_history_properties(&mut self, is_loss_decided: bool) {
         let responses = self.count_operations(|operation| operation.outcome().is_some());
         self.require(&[ValidResponse], responses, "response");
 
         let model = self.input.model_property();
         if self.input.clients.invalid_response.is_some() {
             let reason = "the history lacks the invalid responses".to_owned();
-            self.set(&[model], &PropertyStatus::NotChecked { reason });
+            self.set(&[model, LostWrite, SplitBrain], &PropertyStatus::NotChecked { reason });
             return;
         }
+
         if model == LeaseExclusivity {
             self.require(&[model], self.count_lock_handovers(), "lock handover");
-            return;
+        } else {
+            self.require(&[model], responses, "response");
         }
-        self.require(&[model], responses, "response");
 
-        let is_key_value = self.input.target.checker.is_none();
-        if is_key_value {
-            let writes = self.count_operations(Operation::is_acknowledged_write);
-            self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
-            if self.input.plan.spec.topology.node_count == 1 {
-                self.not_applicable(&[SplitBrain], "there is only one node");
-            }
+        if model == Linearizability {
+            self.add_linearizable_updates();
+        } else if self.input.properties.consistency == PromisedConsistency::Linearizable {
+            self.not_applicable(&[LostWrite, SplitBrain], "the workload stores no data");
+            return;
+        } else {
+            self.add_convergent_updates();
         }
+
+        if !is_loss_decided {
+            self.not_observable(LostWrite, "only a valid history shows that no update was lost");
+        }
+    }
+
+    /// Adds the properties of updates that take effect in one order.
+    fn add_linearizable_updates(&mut self) {
+        let writes = self.count_operations(Operation::is_acknowledged_write);
+        self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
+        if self.input.plan.spec.topology.node_count == 1 {
+            self.not_applicable(&[SplitBrain], "there is only one node");
+        }
+    }
+
+    /// Adds the properties of updates that only the final reads must show.
+    fn add_convergent_updates(&mut self) {
+        self.not_applicable(&[SplitBrain], "replicas may accept updates independently");
+
+        let operations = &self.input.history.operations;
+        let is_final_read = |operation: &Operation| self.input.clients.final_reads.contains_key(&operation.id);
+        let Some(first_final_read) = operations.iter().position(is_final_read) else {
+            self.not_observable(LostWrite, "the run has no final reads");
+            return;
+        };
+
+        let earlier = operations[..first_final_read].iter();
+        let writes = earlier.filter(|operation| operation.is_acknowledged_write()).count();
+        self.require(&[LostWrite], writes, "acknowledged write");
     }
 
     /// Adds the properties that are checked on the events of the nodes. A later step may replace an earlier status.
@@ -227,12 +260,18 @@ impl TableBuilder<'_> {
         self.add_observed_properties();
     }
 
+    /// Returns whether the promise of the system needs a consensus protocol. Otherwise, the properties of one are listed only
+    /// if the nodes record their events.
+    fn needs_consensus(&self) -> bool {
+        self.input.model_property() != Service
+    }
+
     fn add_election_safety(&mut self, appended: usize) {
         let properties = self.input.properties;
         let is_checked = appended > 0 || properties.has_unique_terms;
         let may_hide_elections = properties.capabilities.leader && !properties.exposes_state;
 
-        if is_checked || may_hide_elections {
+        if (is_checked || may_hide_elections) && self.needs_consensus() {
             self.not_observable(ElectionSafety, &format!("no leader reports its term; {RECORD_EVENTS}"));
         }
         if is_checked {
@@ -250,7 +289,7 @@ impl TableBuilder<'_> {
             self.not_applicable(&[ElectionSafety, StorageContract], "the log is not a Raft log");
             self.not_applicable(&RAFT_LOG_CHECKS, "the log is not a Raft log");
             self.add_if_observed(&[CommittedImmutable, Monotonic], applied, "log application");
-        } else if !properties.exposes_state && self.input.output.trace.nodes > 1 {
+        } else if !properties.exposes_state && self.input.output.trace.nodes > 1 && self.needs_consensus() {
             // A built-in system records all that it has, but any other may have a log that it does not show.
             self.no_evidence(&RAFT_LOG_CHECKS, "recorded log", RECORD_EVENTS);
             if !self.input.uses_node_protocol() {
@@ -338,13 +377,13 @@ impl TableBuilder<'_> {
     fn add_read_index(&mut self) {
         let input = self.input;
         let checks_reported_reads =
-            input.uses_node_protocol() && input.spec.settings.requires_raft_state && input.target.checker.is_none();
+            input.uses_node_protocol() && input.spec.settings.requires_raft_state && input.history.is_key_value();
         if input.properties.observability != Observability::AppliedLog && !checks_reported_reads {
             self.not_observable(ReadIndex, &format!("reads are not related to the log; {RECORD_EVENTS}"));
             return;
         }
 
-        let reads = self.count_operations(|operation| !operation.op.is_write() && operation.outcome().is_some());
+        let reads = self.count_operations(|operation| !operation.is_update() && operation.outcome().is_some());
         self.add_optional(&[ReadIndex], reads, "read", "add reads to the workload");
     }
 
@@ -413,13 +452,14 @@ impl TableBuilder<'_> {
     /// Requires evidence that the replicas converge, or else records why the run cannot show that.
     fn add_convergence(&mut self, recovery: &RecoveryEvidence) {
         let CheckInput { plan, properties, .. } = *self.input;
+        let workload = self.input.target.cluster.workload();
         let replicas = self.count_observed_replicas();
 
         // Agreement shows in the state itself, in the final reads that an eventually consistent system must answer
         // alike, or in linearizable reads from several replicas.
         let is_eventual = properties.consistency != PromisedConsistency::Linearizable;
         let reads_show_agreement =
-            replicas > 1 && self.input.model_property() == Linearizability && !properties.reads_consume;
+            replicas > 1 && workload.property() == Linearizability && workload.final_reads() == FinalReads::Once;
         let is_agreement_visible = properties.exposes_state || is_eventual || reads_show_agreement;
 
         if plan.spec.topology.node_count == 1 {

@@ -3,7 +3,9 @@
 
 use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use schism_checks::history::{History, Operation, OperationStatus};
-use schism_checks::{Certificate, CheckName, Finding, SearchBudget, Violation, linearizability};
+use schism_checks::linearizability::verify::CertificateError;
+use schism_checks::workload::{HistoryInput, Workload};
+use schism_checks::{Certificate, CheckName, Finding, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::time::ScenarioTime;
 use std::fmt;
@@ -12,11 +14,30 @@ use std::time::Duration;
 /// The number of exchanges that an explanation shows.
 const MAX_EXCHANGES: usize = 8;
 
-/// Returns a violation if the operations for which there are `exchanges` are not linearizable.
-pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget: SearchBudget) -> Option<Violation> {
-    let trial = sequential_history(history, exchanges);
-    let report = linearizability::check(&trial, budget);
-    let witness_ids = report.witnesses().next()?.operations.clone();
+/// Returns a violation if the operations for which there are `exchanges` do not conform to the model.
+pub(super) fn check(
+    workload: &dyn Workload,
+    input: &HistoryInput<'_>,
+    exchanges: &[(RequestId, String)],
+) -> Result<Option<Violation>, CertificateError> {
+    if exchanges.is_empty() {
+        return Ok(None);
+    }
+
+    let trial = sequential_history(input.history, exchanges);
+    let report = workload.check(&HistoryInput {
+        history: &trial,
+        ..*input
+    })?;
+    let property = workload.property();
+    let Some(violation) = report
+        .violations
+        .into_iter()
+        .find(|violation| violation.check == property)
+    else {
+        return Ok(None);
+    };
+    let witness_ids = violation.certificate.operations;
 
     // Show only the operations of the witness, and their requests and responses.
     let mut cited = trial.operations;
@@ -34,10 +55,10 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
         at: Some(ScenarioTime::ZERO),
         ..Certificate::default()
     };
-    Some(Violation {
-        check: CheckName::Linearizability,
+    Ok(Some(Violation {
+        check: property,
         certificate,
-    })
+    }))
 }
 
 /// Returns the operations for which there are `exchanges`, with times that put them in that order. The scenario's clock
@@ -59,7 +80,7 @@ fn sequential_history(history: &History, exchanges: &[(RequestId, String)]) -> H
         trial.operations.push(Operation {
             start,
             end,
-            ..*operation
+            ..operation.clone()
         });
     }
 
@@ -86,7 +107,7 @@ pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason
     vec![reason(CheckName::LostWrite), reason(CheckName::SplitBrain)]
 }
 
-/// Operations of the warm-up that are not linearizable.
+/// Operations of the warm-up that do not conform to the model.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "these operations ran one after another, and their results contradict each other: {}{exchanges}",
@@ -104,9 +125,9 @@ impl Finding for WrongWarmUpResult {
 }
 
 fn format_results(operations: &[Operation]) -> String {
-    let results = operations.iter().map(|operation| match operation.outcome() {
-        Some(outcome) => format!("`{}` ({outcome})", operation.op),
-        None => format!("`{}` (no result)", operation.op),
+    let results = operations.iter().map(|operation| match operation.describe_response() {
+        Some(response) => format!("`{}` ({response:.200})", operation.describe_request()),
+        None => format!("`{}` (no result)", operation.describe_request()),
     });
     results.collect::<Vec<_>>().join(", ")
 }

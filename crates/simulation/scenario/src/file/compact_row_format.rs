@@ -11,6 +11,7 @@
 
 use crate::ScriptedOp;
 use crate::name_suggestions::allowed_names_help;
+use schism_checks::history::text_escaping::escape_control_chars;
 use schism_faults::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism_faults::topology::Topology;
 use schism_trace::kv::{Key, Op};
@@ -39,8 +40,8 @@ fn row_error(problem: impl Into<String>) -> RowError {
     }
 }
 
-/// Writes an operation as a row.
-pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
+/// Writes an operation as a row, with the `request` that was sent for it as a comment.
+pub(super) fn write_op(op: &ScriptedOp, request: Option<&str>, out: &mut String) {
     let ScriptedOp {
         id,
         client,
@@ -67,7 +68,10 @@ pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
     };
 
     let node = node.map_or_else(String::new, |node| format!(", \"{node}\""));
-    writeln!(out, "  [{id}, {client}, {at_us}, \"{text}\"{node}],").expect("writing to a String cannot fail");
+    let comment = request.map_or_else(String::new, |request| {
+        format!(" # {:.200}", escape_control_chars(request).replace('\n', " "))
+    });
+    writeln!(out, "  [{id}, {client}, {at_us}, \"{text}\"{node}],{comment}").expect("writing to a String cannot fail");
 }
 
 /// Parses a script row.

@@ -173,6 +173,7 @@ impl TomlDocument<'_> {
             ends_on_failure: head.ends_on_failure,
         };
         Ok(Recording {
+            requests: Default::default(),
             spec,
             system: head.system,
             verdict: head.verdict,

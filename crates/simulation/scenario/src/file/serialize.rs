@@ -41,7 +41,8 @@ struct RecordingHead<'a> {
 }
 
 impl Recording {
-    /// Serializes the recording to TOML. Parsing the output with [`Recording::parse`] returns an equal recording.
+    /// Serializes the recording to TOML. Parsing the output with [`Recording::parse`] returns an equal recording,
+    /// except for [`Recording::requests`].
     ///
     /// # Panics
     /// Panics if [`Scenario::to_toml`] would.
@@ -112,9 +113,12 @@ impl Recording {
 
     fn write_rows(&self, out: &mut String) {
         out.push_str("# [id, client, scheduled time in microseconds, operation]; `?` is the last value observed.\n");
+        if !self.requests.is_empty() {
+            out.push_str("# The comment on a row is the request that the system received for it.\n");
+        }
         out.push_str("script = [\n");
         for op in &self.spec.script {
-            compact_row_format::write_op(op, out);
+            compact_row_format::write_op(op, self.requests.get(&op.id).map(String::as_str), out);
         }
         out.push_str("]\n");
 

@@ -118,7 +118,6 @@ impl Cluster for PrimaryBackupCluster {
             },
             needs_warm_up: false,
             exposes_state: true,
-            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -91,7 +91,6 @@ impl Cluster for QuorumCluster {
             availability: PromisedAvailability::WithMajority,
             needs_warm_up: false,
             exposes_state: true,
-            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -151,25 +151,15 @@ fn instant_marker(run: &CompletedRun, trace_event: &Event) -> Value {
     })
 }
 
-/// Describes the request and result of an operation. If the run has its own text for the request, that and its response
-/// replace the key-value operation.
+/// Describes the request and result of an operation.
 fn operation_label(run: &CompletedRun, operation: &Operation) -> String {
-    let request_text = run.requests.get(&operation.id);
-    let result = match operation.status {
-        OperationStatus::Ok { outcome, by } => {
-            let at_node = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
-            if request_text.is_some() {
-                let response = run.responses.get(&operation.id).map_or("ok", String::as_str);
-                format!("{response}{at_node}")
-            } else {
-                format!("{outcome}{at_node}")
-            }
-        }
-        OperationStatus::Fail => "failed".into(),
-        OperationStatus::Info => "unknown".into(),
+    let result = match (operation.describe_response(), operation.acknowledger()) {
+        (Some(response), Some(by)) => format!("{response:.200} at {}", run.trace.name(by.node)),
+        (Some(response), None) => format!("{response:.200}"),
+        (None, _) if operation.status == OperationStatus::Fail => "failed".into(),
+        (None, _) => "unknown".into(),
     };
-    let request = request_text.cloned().unwrap_or_else(|| operation.op.to_string());
-    format!("#{} {request}: {result}", operation.id)
+    format!("#{} {}: {result}", operation.id, operation.describe_request())
 }
 
 /// Returns the slice of an operation on its client's track, or `None` if the client has no host.

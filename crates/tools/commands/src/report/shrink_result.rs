@@ -7,7 +7,6 @@ use schism_checks::history::History;
 use schism_faults::format;
 use schism_report::terminal_style::{Highlight, pluralize};
 use schism_report::text::TextBuilder;
-use schism_run::System;
 use schism_scenario::shrink::{Failure, FaultNecessity, ShrinkResult};
 use schism_scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
 use schism_trace::kv::Op;
@@ -186,17 +185,9 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
 /// Describes each scripted operation in the terms of the system's workload.
 fn describe_script(recording: &Recording, history: Option<&History>) -> Vec<String> {
     let RunSpec { settings, script, .. } = &recording.spec;
-    let target = System::from_trusted_name(&recording.system)
-        .ok()
-        .map(|system| system.instantiate(settings));
-
     let describe = |scripted: &ScriptedOp| {
-        let op = as_sent(scripted, history);
-        let request = target
-            .as_ref()
-            .and_then(|target| target.cluster.describe_operation(op.id, op.op, None))
-            .map(|description| description.request);
-        describe_operation(&op, request, settings)
+        let request = recording.requests.get(&scripted.id).cloned();
+        describe_operation(&as_sent(scripted, history), request, settings)
     };
     script.iter().map(describe).collect()
 }

@@ -126,10 +126,10 @@ impl<'a> ViolationContext<'a> {
 
     /// Names an operation, as in `#3 put k0=3`. A probe has a large ID and value, which matter only if it is cited.
     fn name_operation(&self, operation: &Operation) -> String {
-        let request = self.run.describe_request(operation);
+        let request = operation.describe_request();
         if !self.run.plan.is_probe(operation) {
             format!("#{} {request}", operation.id)
-        } else if self.cited.contains(&operation) || !operation.op.is_write() || !self.run.requests.is_empty() {
+        } else if self.cited.contains(&operation) || !operation.is_update() || operation.call.is_some() {
             format!("probe {request}")
         } else {
             format!("probe write {}", operation.key())

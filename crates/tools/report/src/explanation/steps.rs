@@ -260,14 +260,12 @@ impl ViolationContext<'_> {
             writes.extend(operations.find(is_source));
         }
 
-        // The values in the history of another model are placeholders.
-        writes.retain(|write| !self.run.requests.contains_key(&write.id));
         writes.into_iter().map(|write| self.operation_step(write)).collect()
     }
 
     /// Returns the events of the reads in the evidence at the nodes, whose state may have changed before the response.
     fn cited_reads(&self) -> Vec<Step> {
-        let reads = self.cited.iter().filter(|operation| !operation.op.is_write());
+        let reads = self.cited.iter().filter(|operation| !operation.is_update());
         let mut requests: Vec<_> = reads.map(|read| read.request_id).collect();
         if let Some(Event {
             kind: EventKind::Acknowledge { request_id, .. },
@@ -302,7 +300,7 @@ impl ViolationContext<'_> {
     fn other_operations(&self) -> Vec<Step> {
         let is_relevant = |operation: &&Operation| {
             let shares_key = self.cited.is_empty() || self.cited.iter().any(|cited| cited.key() == operation.key());
-            let is_served_read = !operation.op.is_write() && operation.outcome().is_some();
+            let is_served_read = !operation.is_update() && operation.outcome().is_some();
             // The operations of the warm-up end at time 0.
             let has_ended_before = ScenarioTime::ZERO < operation.end && operation.end <= self.at;
             has_ended_before && shares_key && !is_served_read && !self.cited.contains(operation)
@@ -467,13 +465,10 @@ impl ViolationContext<'_> {
 
     /// Describes the result of `operation`, with the node that acknowledged it or else received its last attempt.
     fn describe_result(&self, operation: &Operation) -> String {
-        let result = match operation.status {
-            OperationStatus::Ok { outcome, .. } => self
-                .run
-                .describe_model_response(operation)
-                .map_or_else(|| outcome.to_string(), str::to_owned),
-            OperationStatus::Fail => "refused".to_owned(),
-            OperationStatus::Info => return "outcome unknown".to_owned(),
+        let result = match operation.describe_response() {
+            Some(response) => format!("{response:.200}"),
+            None if operation.status == OperationStatus::Fail => "refused".to_owned(),
+            None => return "outcome unknown".to_owned(),
         };
         match self.last_node_of(operation) {
             Some(node) => format!("{result} at {node}"),
@@ -560,10 +555,10 @@ mod tests {
         let read = served(1, Op::Get { key }, 10..20, Response::Value(Some(1)));
         let second_put = served(2, Op::Put { key, value: 2 }, 30..40, Response::Done);
 
-        let overlapping = [first_put(50), read, second_put];
+        let overlapping = [first_put(50), read.clone(), second_put.clone()];
         assert_eq!(find_ordering_read(&overlapping, 1, &second_put), Some(&read));
 
-        let sequential = [first_put(25), read, second_put];
+        let sequential = [first_put(25), read, second_put.clone()];
         assert_eq!(find_ordering_read(&sequential, 1, &second_put), None);
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 /// Returns a table with one row for each operation of `run`.
 pub(super) fn encode_operations(run: &CompletedRun) -> ColumnTable {
     let operations = run.history.operations.iter();
-    let rows = operations.map(|operation| OperationRow::new(run, operation));
+    let rows = operations.map(OperationRow::new);
     ColumnTable::new(rows, &mut HashInterner::default())
 }
 
@@ -40,11 +40,11 @@ struct OperationRow<'a> {
     attempts: u32,
     /// The request and the response in the terms of the system's own model, if it has one.
     request: Option<&'a String>,
-    response: Option<&'a String>,
+    response: Option<String>,
 }
 
 impl<'a> OperationRow<'a> {
-    fn new(run: &'a CompletedRun, operation: &Operation) -> OperationRow<'a> {
+    fn new(operation: &'a Operation) -> OperationRow<'a> {
         let expected = match operation.op {
             Op::Cas { expected, .. } => expected,
             _ => None,
@@ -54,14 +54,13 @@ impl<'a> OperationRow<'a> {
             _ => None,
         };
         let acknowledger = operation.acknowledger();
-        let request = run.requests.get(&operation.id);
 
         OperationRow {
             id: operation.id,
             client: operation.client,
             session: operation.request_id.session,
             sequence: operation.request_id.sequence,
-            op: op_name(operation.op),
+            op: operation.op.kind(),
             key: operation.key(),
             value: operation.op.written_value(),
             expected,
@@ -74,18 +73,11 @@ impl<'a> OperationRow<'a> {
             by: acknowledger.map(|by| by.node),
             term: acknowledger.map(|by| by.term),
             attempts: operation.attempts,
-            request,
-            response: request.and(run.responses.get(&operation.id)),
+            request: operation.call.as_ref().map(|call| &call.text),
+            response: operation
+                .reply()
+                .and_then(|reply| Some(format!("{:.200}", reply.text.as_ref()?))),
         }
-    }
-}
-
-fn op_name(op: Op) -> &'static str {
-    match op {
-        Op::Get { .. } => "get",
-        Op::Put { .. } => "put",
-        Op::Delete { .. } => "delete",
-        Op::Cas { .. } => "cas",
     }
 }
 

@@ -119,6 +119,7 @@ struct EventFields<'a> {
     time: Edn,
     /// A time of unknown unit, which can still order events.
     timestamp: Edn,
+    is_final: bool,
     failure: Option<(Cow<'a, str>, Edn)>,
 }
 
@@ -136,6 +137,7 @@ impl<'a> EventFields<'a> {
                 "time" => fields.time = reader.read_value()?,
                 "index" => fields.index = reader.read_value()?,
                 "ts" | "timestamp" => fields.timestamp = reader.read_value()?,
+                "final?" => fields.is_final = reader.read_value()? == Edn::Bool(true),
                 _ => {
                     // Any other field matters only if it reports a failure.
                     let value = reader.read_value()?;
@@ -180,6 +182,7 @@ impl<'a> EventFields<'a> {
             key: self.key,
             value: self.value,
             time,
+            is_final: self.is_final,
             failure: self.failure,
         };
         Ok((position, event))

@@ -292,6 +292,7 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
     let failure = has_error.then(|| ("error".into(), trimmed_text(error_text)));
 
     builder.push(RawEvent {
+        is_final: false,
         line,
         process,
         kind,

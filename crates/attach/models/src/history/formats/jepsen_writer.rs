@@ -8,6 +8,7 @@ use schism_checks::history::columnar::{
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::ops::Range;
 use tiny_sort::stable::sort;
 
 /// Formats a history as Jepsen events with independent keys.
@@ -19,7 +20,7 @@ use tiny_sort::stable::sort;
 pub fn write(columns: &ColumnarHistory) -> String {
     const ESTIMATED_BYTES_PER_OPERATION: usize = 160;
 
-    let events = sorted_events(columns);
+    let events = sorted_events((0..columns.len()).map(|row| columns.starts[row]..columns.ends[row]));
     // An operation that never ends gets its completion at the time of the last other event.
     let last_time = events
         .iter()
@@ -59,26 +60,23 @@ pub fn write(columns: &ColumnarHistory) -> String {
 
 /// The invocation or the completion of the operation in a row.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Event {
-    time: ScenarioTime,
-    phase: Phase,
-    row: usize,
+pub(super) struct Event {
+    pub time: ScenarioTime,
+    pub phase: Phase,
+    pub row: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Phase {
+pub(super) enum Phase {
     Invocation,
     Completion,
 }
 
-/// Returns all events. Invocations precede completions at equal times, and indeterminate completions go last.
-fn sorted_events(columns: &ColumnarHistory) -> Vec<Event> {
-    let mut events = Vec::with_capacity(2 * columns.len());
-    for row in 0..columns.len() {
-        for (phase, time) in [
-            (Phase::Invocation, columns.starts[row]),
-            (Phase::Completion, columns.ends[row]),
-        ] {
+/// Returns the events of operations that take place in `intervals`. Invocations precede completions at equal times, and indeterminate completions go last.
+pub(super) fn sorted_events(intervals: impl ExactSizeIterator<Item = Range<ScenarioTime>>) -> Vec<Event> {
+    let mut events = Vec::with_capacity(2 * intervals.len());
+    for (row, interval) in intervals.enumerate() {
+        for (phase, time) in [(Phase::Invocation, interval.start), (Phase::Completion, interval.end)] {
             events.push(Event { time, phase, row });
         }
     }
@@ -167,7 +165,7 @@ fn format_nemesis_event(event: &NemesisEvent) -> String {
 
 /// The idle Jepsen processes of each client. A process runs one operation at a time and is retired after an
 /// indeterminate outcome.
-struct ProcessPool {
+pub(super) struct ProcessPool {
     next: u32,
     free: BTreeMap<u32, Vec<u32>>,
 }
@@ -181,13 +179,18 @@ impl ProcessPool {
             .iter()
             .copied()
             .filter(|client| !client_names.contains_key(client));
+        ProcessPool::after(numbers)
+    }
+
+    /// Creates a pool whose new processes have higher numbers than all `clients`.
+    pub(super) fn after(clients: impl Iterator<Item = u32>) -> ProcessPool {
         ProcessPool {
-            next: numbers.max().map_or(0, |max| max + 1),
+            next: clients.max().map_or(0, |max| max + 1),
             free: BTreeMap::new(),
         }
     }
 
-    fn acquire(&mut self, client: u32) -> u32 {
+    pub(super) fn acquire(&mut self, client: u32) -> u32 {
         // A client's first process has the client's own number.
         let free = self.free.entry(client).or_insert_with(|| vec![client]);
         if let Some(process) = free.pop() {
@@ -199,7 +202,7 @@ impl ProcessPool {
         process
     }
 
-    fn release(&mut self, client: u32, process: u32) {
+    pub(super) fn release(&mut self, client: u32, process: u32) {
         self.free.entry(client).or_default().push(process);
     }
 }

@@ -5,6 +5,7 @@
 //! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that
 //! other checkers can read. Compression and file I/O are left to the caller.
 
+mod call_writer;
 mod completion_check;
 mod edn_parser;
 mod event_order_recovery;
@@ -19,6 +20,7 @@ mod porcupine_json;
 mod raw_history;
 mod register_conversion;
 
+pub use call_writer::{write_edn as write_calls_as_edn, write_json as write_calls_as_json};
 pub use edn_parser::Edn;
 pub use initial_values::{InitialValue, InitialValueError};
 pub use jepsen_writer::write as write_jepsen;

@@ -25,6 +25,8 @@ pub struct RawHistory {
     pub processes: BTreeMap<u32, InternedValue>,
     /// Whether an `inc` without an amount returned a number. Such a number is the counter's new total.
     pub returns_totals: bool,
+    /// Whether any operation [is marked as final](RawOperation::is_final).
+    pub marks_final_reads: bool,
     /// Whether the input is a single line, in which case an operation's `line` is its event number.
     pub is_one_line: bool,
 }
@@ -71,6 +73,8 @@ pub struct RawOperation {
     pub start: ScenarioTime,
     /// The completion time, or [`ScenarioTime::NEVER`] if the outcome is indeterminate.
     pub end: ScenarioTime,
+    /// Whether the invocation has `:final? true`, with which Maelstrom marks the reads after the quiet period.
+    pub is_final: bool,
     /// The error of a failed operation, if it reports the state of the key.
     pub(crate) state_error: Option<StateError>,
 }
@@ -164,6 +168,7 @@ pub(super) struct RawEvent<'a> {
     /// The value, or `None` if the field is missing, which is distinct from nil.
     pub value: Option<Edn>,
     pub time: Option<ScenarioTime>,
+    pub is_final: bool,
     /// The name and value of a field that reports a failure, such as `:error :timeout`.
     pub failure: Option<(Cow<'a, str>, Edn)>,
 }
@@ -305,6 +310,7 @@ impl HistoryBuilder {
         if event.value.is_none() && UPDATE_OPS.contains(&&*f) {
             self.missing_values.insert(index);
         }
+        self.history.marks_final_reads |= event.is_final;
         self.history.operations.push(RawOperation {
             line: event.line,
             process,
@@ -315,6 +321,7 @@ impl HistoryBuilder {
             completion: CompletionType::Info,
             start: now,
             end: ScenarioTime::NEVER,
+            is_final: event.is_final,
             state_error: None,
         });
         Ok(())

@@ -1,6 +1,7 @@
 //! The FIFO queue model. Its specialized checker is in the `fifo_checker` module.
 
 mod fifo_checker;
+pub(crate) mod lost_items;
 
 use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgements};

@@ -11,11 +11,12 @@ pub use process::AdapterPipes;
 
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
-    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    invalid_value, leader_or_follower,
+    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome,
+    StoreRequest, StoreResponse, invalid_value, leader_or_follower,
 };
-use crate::spec::{AdapterConfig, DataModel};
+use crate::spec::AdapterConfig;
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
+use schism_checks::history::Access;
 use schism_linux::last_lines;
 use schism_service::ClusterLayout;
 use schism_sim::network::ip_address::host_address;
@@ -143,14 +144,14 @@ impl AdapterClient {
         self.check_health()
     }
 
-    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
         let process = &self.process(invocation.client_host);
         // Without a warm-up, a client can choose its first operation before any adapter has listed its own.
-        if !self.supports(invocation.op) {
+        if matches!(invocation.request, StoreRequest::KeyValue(op) if !self.supports(op)) {
             return Err(invocation.fail(StoreError::Refused, "the adapter does not have this operation"));
         }
 
-        let mut request = build_request(self.config.model, invocation.op);
+        let mut request = build_request(invocation.request);
         request["client"] = invocation.client_index.into();
         request["node"] = json!(host_address(invocation.node));
         request["timeout_ms"] = json!(invocation.timeout.whole_millis());
@@ -183,17 +184,15 @@ impl AdapterClient {
         }
     }
 
-    /// Fails if the operation returns a value, and the response has one that no client writes.
-    fn check_value(&self, invocation: &StoreInvocation, completion: &AdapterResponse) -> Result<(), StoreError> {
+    /// Fails if the operation of a key-value store returns a value, and the response has one that no client writes.
+    fn check_value(&self, invocation: &StoreInvocation<'_>, completion: &AdapterResponse) -> Result<(), StoreError> {
         let value = completion.fields.get("value").unwrap_or(&Json::Null);
         if value.is_null() || value.is_u64() {
             return Ok(());
         }
 
-        let op = match (self.config.model, invocation.op) {
-            (DataModel::Queue, op) if op.written_value().is_none() => "dequeue".to_owned(),
-            (DataModel::Kv, op @ (Op::Get { .. } | Op::Cas { .. })) => op.to_string(),
-            _ => return Ok(()),
+        let StoreRequest::KeyValue(op @ (Op::Get { .. } | Op::Cas { .. })) = invocation.request else {
+            return Ok(());
         };
         let text = value.to_string().replace('"', "");
         Err(invalid_value(invocation.node, op, text.as_bytes()))
@@ -203,20 +202,13 @@ impl AdapterClient {
     fn parse_response(
         &self,
         process: &AdapterProcess,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         completion: &AdapterResponse,
     ) -> Option<StoreResponse> {
-        let value = || required_field(process, completion, "value").ok();
-        let outcome = match (self.config.model, invocation.op) {
-            // For a queue, a write is an enqueue, and anything else is a dequeue.
-            (DataModel::Queue, op) if op.written_value().is_some() => Response::Done,
-            (DataModel::Queue, _) | (_, Op::Get { .. }) => Response::Value(value()?),
-            (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
-            // The adapter returns the value that the compare-and-set found.
-            (_, Op::Cas { expected, .. }) => match value()? {
-                found if found == expected => Response::Swapped,
-                found => Response::Mismatch { found },
-            },
+        let outcome = match invocation.request {
+            StoreRequest::KeyValue(op) => StoreOutcome::KeyValue(parse_key_value_result(op, process, completion)?),
+            StoreRequest::Call(call) if call.access == Access::Update => StoreOutcome::Json(Json::Null),
+            StoreRequest::Call(_) => StoreOutcome::Json(required_field(process, completion, "value").ok()?),
         };
 
         let Some((responder, term)) = self.parse_acknowledgement(invocation, completion) else {
@@ -236,7 +228,7 @@ impl AdapterClient {
     /// Returns the node that has responded and its term. The default is the node to which the request was sent.
     fn parse_acknowledgement(
         &self,
-        invocation: &StoreInvocation,
+        invocation: &StoreInvocation<'_>,
         completion: &AdapterResponse,
     ) -> Option<(HostId, u64)> {
         let Acknowledgement { node, term } = Acknowledgement::deserialize(&completion.fields).ok()?;
@@ -257,7 +249,10 @@ impl StoreClient for AdapterClient {
         Box::pin(async move { self.start_processes(hosts).await.map_err(to_error) })
     }
 
-    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+    fn perform<'a>(
+        &'a self,
+        invocation: &'a StoreInvocation<'_>,
+    ) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(self.execute(invocation))
     }
 
@@ -332,13 +327,30 @@ impl StoreClient for AdapterClient {
     }
 }
 
-fn build_request(model: DataModel, op: Op) -> Json {
-    if model == DataModel::Queue {
-        return match op.written_value() {
-            Some(value) => json!({ "f": "enqueue", "value": value }),
-            None => json!({ "f": "dequeue" }),
-        };
-    }
+/// Parses the `ok` response to `op`. Marks the adapter as failed if the response lacks its value.
+fn parse_key_value_result(op: Op, process: &AdapterProcess, completion: &AdapterResponse) -> Option<Response> {
+    let value = || required_field(process, completion, "value").ok();
+    Some(match op {
+        Op::Get { .. } => Response::Value(value()?),
+        Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        // The adapter returns the value that the compare-and-set found.
+        Op::Cas { expected, .. } => match value()? {
+            found if found == expected => Response::Swapped,
+            found => Response::Mismatch { found },
+        },
+    })
+}
+
+fn build_request(request: StoreRequest<'_>) -> Json {
+    let op = match request {
+        StoreRequest::KeyValue(op) => op,
+        StoreRequest::Call(call) => {
+            return match call.argument_json() {
+                Some(value) => json!({ "f": call.kind, "value": value }),
+                None => json!({ "f": call.kind }),
+            };
+        }
+    };
 
     let key = op.key().to_string();
     match op {

@@ -4,7 +4,7 @@
 //! between two successful `SET`s.
 
 use super::{RedisClient, TRIAL_KEY};
-use crate::clients::{StoreError, StoreInvocation};
+use crate::clients::{StoreError, StoreInvocation, StoreOutcome, StoreRequest};
 use schism_trace::kv::{Op, Response};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ impl OptionalWrites {
 impl RedisClient {
     /// Tries the commands on the node of `write`, unless the result is known. Refuses `write` if that has taken so long
     /// that it might time out with an unknown outcome.
-    pub(super) async fn detect_optional_writes(&self, write: &StoreInvocation) -> Result<(), StoreError> {
+    pub(super) async fn detect_optional_writes(&self, write: &StoreInvocation<'_>) -> Result<(), StoreError> {
         let shared = &self.optional_writes;
         if shared.result.get().is_some() {
             return Ok(());
@@ -98,7 +98,7 @@ impl RedisClient {
         // A trial can take longer than an attempt, so it has its own task.
         if let Ok(guard) = shared.trial_lock.clone().try_lock_owned() {
             let trial = Trial {
-                client: RedisClient::new(self.hosts.clone(), self.port, self.sentinel_port, self.nodes),
+                client: RedisClient::new(self.hosts.clone(), self.port, self.sentinel_port, None, self.nodes),
                 origin: with_op(write, PUT),
             };
             let shared = shared.clone();
@@ -119,15 +119,22 @@ impl RedisClient {
     }
 }
 
-fn with_op(origin: &StoreInvocation, op: Op) -> StoreInvocation {
-    StoreInvocation::new(origin.client_index, origin.client_host, origin.node, op, origin.timeout)
+fn with_op(origin: &StoreInvocation<'_>, op: Op) -> StoreInvocation<'static> {
+    let request = StoreRequest::KeyValue(op);
+    StoreInvocation::new(
+        origin.client_index,
+        origin.client_host,
+        origin.node,
+        request,
+        origin.timeout,
+    )
 }
 
 struct Trial {
     /// A client with its own connections, on which a surplus reply cannot reach the workload.
     client: RedisClient,
     /// The invocation whose host, node and timeout the trial uses.
-    origin: StoreInvocation,
+    origin: StoreInvocation<'static>,
 }
 
 impl Trial {
@@ -138,7 +145,10 @@ impl Trial {
 
         // Some servers acknowledge every command. For any other, a `DEL` without an effect is for the checks to find.
         let acknowledges_anything = matches!(cas, Err(CommandFailure::UnexpectedReply));
-        if acknowledges_anything && delete.is_ok() && self.send(GET).await.ok()? != Response::Value(None) {
+        if acknowledges_anything
+            && delete.is_ok()
+            && self.send(GET).await.ok()? != StoreOutcome::KeyValue(Response::Value(None))
+        {
             delete = Err(CommandFailure::NoEffect);
         }
         Some(TrialResult { delete, cas })
@@ -157,7 +167,7 @@ impl Trial {
         Some(support)
     }
 
-    async fn send(&self, op: Op) -> Result<Response, CommandFailure> {
+    async fn send(&self, op: Op) -> Result<StoreOutcome, CommandFailure> {
         let invocation = with_op(&self.origin, op);
         let result = tokio::time::timeout(invocation.timeout, self.client.execute(&invocation)).await;
         // A server may close the connection after any reply to an unknown command.

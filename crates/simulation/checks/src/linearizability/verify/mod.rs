@@ -69,7 +69,7 @@ pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> R
             operation.key() == witness.key
                 && (operation.outcome() != Some(Response::Unmatched) || witness.operations.contains(&operation.id))
         };
-        let operations = history.operations.iter().copied().filter(is_relevant).collect();
+        let operations = history.operations.iter().cloned().filter(is_relevant).collect();
         let columns = ColumnarHistory::from(&History { operations });
 
         if let Err(VerifyError::Invalid(reason)) = verify_witness(&columns, witness) {

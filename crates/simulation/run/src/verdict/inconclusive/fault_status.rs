@@ -96,8 +96,6 @@ pub(crate) struct FaultEvidence<'a> {
     pub capabilities: SystemCapabilities,
     /// Whether all messages pass through the simulator, so that an idle link is one that the nodes do not need.
     pub uses_node_protocol: bool,
-    /// Whether only written data can be lost, and only a read can reveal the loss.
-    pub is_key_value: bool,
 }
 
 /// Returns the kinds of which no fault was tested, each with the explanation of its first fault and a remedy.

@@ -23,13 +23,14 @@ pub use reason::{InconclusiveReason, UnmetRequirement};
 
 use crate::clients::ClientReport;
 use crate::plan::RunPlan;
-use crate::systems::target_and_checker::RunTarget;
+use crate::systems::run_target::RunTarget;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
 use fault_status::{FaultEvidence, FaultResult};
 use schism_checks::history::{History, Operation};
 use schism_checks::{CheckName, format_seconds};
 use schism_scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
 use schism_sim::sim::SimOutput;
+use schism_trace::HostSet;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
@@ -50,10 +51,7 @@ pub(super) struct CheckInput<'a> {
 impl CheckInput<'_> {
     /// Returns the property against which the history is checked.
     pub(super) fn model_property(&self) -> CheckName {
-        self.target
-            .checker
-            .as_ref()
-            .map_or(CheckName::Linearizability, |checker| checker.property())
+        self.target.cluster.workload().property()
     }
 
     pub(super) fn fault_evidence(&self) -> FaultEvidence<'_> {
@@ -64,7 +62,6 @@ impl CheckInput<'_> {
             history: self.history,
             capabilities: self.properties.capabilities,
             uses_node_protocol: self.uses_node_protocol(),
-            is_key_value: self.target.checker.is_none(),
         }
     }
 
@@ -113,34 +110,38 @@ impl CheckInput<'_> {
 
         let mut reasons = too_few_acks::check(self.history, &self.ack_requirements());
 
-        let is_eventual = self.properties.consistency != PromisedConsistency::Linearizable;
-        if is_eventual && !self.plan.spec.schedule.all_faults_end() {
-            let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
-            reasons.push(InconclusiveReason::new(
-                UnmetRequirement::Evidence(CheckName::Convergence),
-                message.into(),
-            ));
+        if let Some(problem) = self.describe_unchecked_convergence() {
+            let requirement = UnmetRequirement::Evidence(CheckName::Convergence);
+            let message = format!("convergence was not checked, because {problem}");
+            reasons.push(InconclusiveReason::new(requirement, message));
         }
 
         if requirements.acknowledgements != AckScope::SentOnly {
-            for message in self.find_untested_requests() {
+            let mut untested = self.target.cluster.find_untested();
+            untested.extend(too_few_acks::find_unsuccessful_kinds(
+                self.history,
+                self.operation_names(),
+            ));
+            for message in untested {
                 reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
             }
         }
         reasons
     }
 
-    /// Describes each kind of request that was never acknowledged.
-    fn find_untested_requests(&self) -> Vec<String> {
-        let cluster = &self.target.cluster;
-        let mut untested = cluster.find_untested();
-
-        // An external program reports these itself, under the names of its requests.
-        if !self.uses_node_protocol() {
-            let kinds = too_few_acks::find_unacknowledged_kinds(self.history, &|op| cluster.operation_name(op));
-            untested.extend(kinds);
+    /// Explains why the replicas of an eventually consistent system were not all compared, if that is so.
+    fn describe_unchecked_convergence(&self) -> Option<String> {
+        if self.properties.consistency == PromisedConsistency::Linearizable {
+            return None;
         }
-        untested
+        if !self.plan.spec.schedule.all_faults_end() {
+            return Some("a fault never ends; give each fault a `for_ms`".to_owned());
+        }
+
+        let read_replicas: HostSet = self.clients.final_reads.values().copied().collect();
+        let unread_replicas = self.plan.spec.topology.serving_nodes().difference(read_replicas);
+        let node = unread_replicas.iter().next()?;
+        Some(format!("no final read was sent to {node}"))
     }
 
     /// Returns a reason if a node does not serve because it is still outside the cluster. The command that should add it

@@ -1,11 +1,11 @@
 //! Requires that enough operations were acknowledged.
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
+use schism_checks::OperationNames;
 use schism_checks::history::{History, Operation};
-use schism_trace::kv::Key;
+use schism_trace::kv::{Key, Op};
 use schism_trace::time::ScenarioTime;
-use std::collections::BTreeSet;
-use std::mem::discriminant;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
@@ -117,53 +117,42 @@ fn describe_untested_recovery(history: &History, last_fault_end: ScenarioTime) -
     ))
 }
 
-/// The operations of one kind.
-struct KindSummary<'a> {
-    first: &'a Operation,
+/// The results of the requests of one kind.
+#[derive(Default)]
+struct KindSummary {
+    is_update: bool,
     sent: usize,
-    is_any_acked: bool,
+    unacknowledged: usize,
+    has_succeeded: bool,
 }
 
-/// Summarizes each kind of operation, in the order of first occurrence.
-fn summarize_kinds(history: &History) -> Vec<KindSummary<'_>> {
-    let mut kinds: Vec<KindSummary> = Vec::new();
-    for operation in &history.operations {
-        let is_acked = operation.outcome().is_some();
-        let kind = discriminant(&operation.op);
-        match kinds.iter_mut().find(|known| discriminant(&known.first.op) == kind) {
-            Some(known) => {
-                known.sent += 1;
-                known.is_any_acked |= is_acked;
-            }
-            None => kinds.push(KindSummary {
-                first: operation,
-                sent: 1,
-                is_any_acked: is_acked,
-            }),
-        }
-    }
-    kinds
-}
-
-/// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
-/// so a system that refuses or ignores one kind would otherwise pass.
-pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operation) -> String) -> Vec<String> {
-    let kinds = summarize_kinds(history);
-
+/// Describes each kind of request that never succeeded, unless the state or the faults may explain that. The checkers see
+/// only acknowledged results, so a system that refuses or ignores one kind would otherwise pass. Maelstrom's `stats` checker
+/// has the same purpose.
+pub(super) fn find_unsuccessful_kinds(history: &History, names: OperationNames) -> Vec<String> {
     // `check` already reports a run without any acknowledgement.
-    if !kinds.iter().any(|kind| kind.is_any_acked) {
+    if history.operations.iter().all(|operation| operation.outcome().is_none()) {
         return Vec::new();
     }
 
+    let mut kinds: BTreeMap<(&str, &str), KindSummary> = BTreeMap::new();
+    for operation in &history.operations {
+        // A store may be able to create a key, but not to compare its value.
+        let replaces_value = operation.call.is_none() && matches!(operation.op, Op::Cas { expected: Some(_), .. });
+        let qualifier = if replaces_value { "value-replacing " } else { "" };
+
+        let kind = kinds.entry((names.kind(operation), qualifier)).or_default();
+        kind.is_update = operation.is_update();
+        kind.sent += 1;
+        kind.unacknowledged += usize::from(operation.outcome().is_none());
+        kind.has_succeeded |= operation.is_served();
+    }
+
     let mut messages = Vec::new();
-    for kind in kinds {
-        let may_be_due_to_faults = kind.first.op.is_write() && kind.sent <= MAX_UNACKED_UPDATES;
-        if !kind.is_any_acked && !may_be_due_to_faults {
-            let kind_name = name(kind.first);
-            messages.push(format!(
-                "no `{kind_name}` of the workload was acknowledged ({} sent)",
-                kind.sent
-            ));
+    for ((name, qualifier), kind) in kinds {
+        let allowed = if kind.is_update { MAX_UNACKED_UPDATES } else { 0 };
+        if !kind.has_succeeded && kind.unacknowledged > allowed {
+            messages.push(format!("no {qualifier}`{name}` request succeeded ({} sent)", kind.sent));
         }
     }
     messages
@@ -208,9 +197,9 @@ mod tests {
         }
     }
 
-    fn history(operations: &[Operation]) -> History {
+    fn history(operations: &[&Operation]) -> History {
         History {
-            operations: operations.to_vec(),
+            operations: operations.iter().copied().cloned().collect(),
         }
     }
 
@@ -224,7 +213,7 @@ mod tests {
     }
 
     /// Counts the unmet requirements of a run that needs two leaders.
-    fn count_reasons(operations: &[Operation]) -> usize {
+    fn count_reasons(operations: &[&Operation]) -> usize {
         let params = AckRequirements {
             needs_two_leaders: true,
             ..requirements(operations.len())
@@ -234,10 +223,10 @@ mod tests {
 
     #[test]
     fn half_of_the_operations_must_be_acknowledged() {
-        let before = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
-        let after = served_get(1, FAULTS_END, SECOND_LEADER);
-        let failed_before = failed_get(1, ScenarioTime::ZERO);
-        let failed = failed_get(1, FAULTS_END + MOMENT);
+        let before = &served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let after = &served_get(1, FAULTS_END, SECOND_LEADER);
+        let failed_before = &failed_get(1, ScenarioTime::ZERO);
+        let failed = &failed_get(1, FAULTS_END + MOMENT);
 
         assert_eq!(count_reasons(&[before, after, failed, failed]), 0);
         assert_eq!(count_reasons(&[before, after, after, failed, failed, failed]), 0);
@@ -250,30 +239,30 @@ mod tests {
 
     #[test]
     fn one_node_counts_as_two_leaders_only_in_two_terms() {
-        let before = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let before = &served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
         let reelected = Acknowledger {
             term: 3,
             ..FIRST_LEADER
         };
 
-        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END, reelected)]), 0);
-        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END, FIRST_LEADER)]), 1);
+        assert_eq!(count_reasons(&[before, &served_get(1, FAULTS_END, reelected)]), 0);
+        assert_eq!(count_reasons(&[before, &served_get(1, FAULTS_END, FIRST_LEADER)]), 1);
     }
 
     #[test]
     fn every_key_must_be_served_after_the_faults() {
-        let too_early = served_get(2, FAULTS_END - MOMENT, FIRST_LEADER);
+        let too_early = &served_get(2, FAULTS_END - MOMENT, FIRST_LEADER);
         let one_unserved = [
-            served_get(1, ScenarioTime::ZERO, FIRST_LEADER),
-            served_get(1, FAULTS_END, SECOND_LEADER),
+            &served_get(1, ScenarioTime::ZERO, FIRST_LEADER),
+            &served_get(1, FAULTS_END, SECOND_LEADER),
             too_early,
         ];
         assert_eq!(count_reasons(&one_unserved), 1);
 
         let two_unserved = [
-            served_get(1, FAULTS_END, FIRST_LEADER),
+            &served_get(1, FAULTS_END, FIRST_LEADER),
             too_early,
-            served_get(3, ScenarioTime::ZERO, FIRST_LEADER),
+            &served_get(3, ScenarioTime::ZERO, FIRST_LEADER),
         ];
         let message =
             "recovery was not tested: no operation on k2 was acknowledged after the last fault (keys affected: 2)";
@@ -282,10 +271,8 @@ mod tests {
     }
 
     /// Describes the unacknowledged kinds in the concatenation of `parts`.
-    fn unacknowledged_kinds(parts: &[&[Operation]]) -> Vec<String> {
-        // `get`, `put` and `cas` all have three letters.
-        let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
-        find_unacknowledged_kinds(&history(&parts.concat()), &name)
+    fn unacknowledged_kinds(parts: &[&[&Operation]]) -> Vec<String> {
+        find_unsuccessful_kinds(&history(&parts.concat()), OperationNames::PutGet)
     }
 
     #[test]
@@ -296,20 +283,29 @@ mod tests {
             expected: None,
             new: 2,
         };
-        let acked_get = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
-        let acked_put = Operation { op: put, ..acked_get };
-        let acked_cas = Operation { op: cas, ..acked_get };
-        let unacked_get = failed_get(1, ScenarioTime::ZERO);
-        let unacked_cas = Operation { op: cas, ..unacked_get };
+        let acked_get = &served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let acked_put = &Operation {
+            op: put,
+            ..acked_get.clone()
+        };
+        let acked_cas = &Operation {
+            op: cas,
+            ..acked_get.clone()
+        };
+        let unacked_get = &failed_get(1, ScenarioTime::ZERO);
+        let unacked_cas = &Operation {
+            op: cas,
+            ..unacked_get.clone()
+        };
 
         // A single unacknowledged read is reported, but faults can explain up to four unacknowledged writes.
         assert_eq!(
             unacknowledged_kinds(&[&[acked_put, unacked_get]]),
-            ["no `get` of the workload was acknowledged (1 sent)"]
+            ["no `get` request succeeded (1 sent)"]
         );
         assert_eq!(
             unacknowledged_kinds(&[&[acked_get], &[unacked_cas; 5]]),
-            ["no `cas` of the workload was acknowledged (5 sent)"]
+            ["no `cas` request succeeded (5 sent)"]
         );
         assert!(unacknowledged_kinds(&[&[acked_get], &[unacked_cas; 4]]).is_empty());
 
@@ -319,10 +315,12 @@ mod tests {
     }
 
     /// Returns the reasons for a run in which eight probes succeed after the `scripted` operations.
-    fn messages_with_probes(planned: usize, scripted: &[Operation]) -> Vec<String> {
+    fn messages_with_probes(planned: usize, scripted: &[&Operation]) -> Vec<String> {
         let mut history = history(scripted);
-        let probe = served_get(1, FAULTS_END, FIRST_LEADER);
-        history.operations.extend((1..9).map(|id| Operation { id, ..probe }));
+        let probe = &served_get(1, FAULTS_END, FIRST_LEADER);
+        history
+            .operations
+            .extend((1..9).map(|id| Operation { id, ..probe.clone() }));
 
         let reasons = check(&history, &requirements(planned));
         reasons.into_iter().map(|reason| reason.message).collect()
@@ -330,8 +328,8 @@ mod tests {
 
     #[test]
     fn probes_after_the_faults_do_not_count_as_acknowledged_operations() {
-        let acked = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
-        let failed = failed_get(1, ScenarioTime::ZERO);
+        let acked = &served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let failed = &failed_get(1, ScenarioTime::ZERO);
 
         assert_eq!(
             messages_with_probes(3, &[acked, failed, failed]),

@@ -10,7 +10,7 @@
 //!    is verified only by reading it.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use schism_checks::history::{History, Operation};
+use schism_checks::history::{Access, History, Operation, Progress};
 use schism_faults::definition::FaultTiming;
 use schism_faults::schedule::Fault;
 use schism_scenario::TimingConfig;
@@ -23,9 +23,6 @@ use std::time::Duration;
 pub(super) struct ExerciseCheck<'a> {
     timing: &'a TimingConfig,
     history: &'a History,
-    /// Whether the service is a key-value store, in which only written data can be lost and only a read can reveal the
-    /// loss.
-    is_key_value: bool,
     /// Whether there is more than one client.
     has_multiple_clients: bool,
     /// The earliest time at which each key may hold a value.
@@ -37,8 +34,6 @@ pub(super) struct ExerciseCheck<'a> {
 struct KeyActivity {
     /// The clients that accessed the key during the fault, or that read a value written during the fault.
     clients: BTreeSet<u32>,
-    /// The number of operations during the fault.
-    count: usize,
     /// Whether the key was modified during the fault.
     is_changed: bool,
     /// Whether a client read the key while it could hold a value.
@@ -72,19 +67,10 @@ impl KeyActivity {
 
 impl<'a> ExerciseCheck<'a> {
     pub(super) fn new(evidence: &FaultEvidence<'a>) -> ExerciseCheck<'a> {
-        let FaultEvidence {
-            spec,
-            history,
-            is_key_value,
-            ..
-        } = *evidence;
+        let FaultEvidence { spec, history, .. } = *evidence;
 
         let mut first_write = BTreeMap::new();
-        for operation in history
-            .operations
-            .iter()
-            .filter(|operation| operation.op.written_value().is_some())
-        {
+        for operation in history.operations.iter().filter(|operation| may_store(operation)) {
             first_write.entry(operation.key()).or_insert(operation.start);
         }
 
@@ -92,7 +78,6 @@ impl<'a> ExerciseCheck<'a> {
         ExerciseCheck {
             timing: &spec.settings.timing,
             history,
-            is_key_value,
             has_multiple_clients,
             first_write,
         }
@@ -134,13 +119,13 @@ impl<'a> ExerciseCheck<'a> {
         let overlapping = since_start.clone().filter(|operation| operation.start < until);
 
         // A link fault is exposed only if responses on one key contradict each other. For a node fault, it is
-        // enough that two operations overlap it and, in a key-value store, that some value is read.
+        // enough that two operations overlap it and that some value is read.
         let is_exercised = if fault.kind.descriptor().family.affects_links() {
             self.any_key_reaches(since_start, until, |activity| self.may_contradict(activity))
         } else if overlapping.clone().take(2).count() < 2 {
             false
         } else {
-            !self.is_key_value || self.any_key_reaches(since_start, until, |activity| activity.is_read)
+            self.any_key_reaches(since_start, until, |activity| activity.is_read)
         };
 
         if is_exercised {
@@ -171,19 +156,19 @@ impl<'a> ExerciseCheck<'a> {
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
     /// effects end at `until`.
     fn record_operation(&self, activity: &mut KeyActivity, operation: &Operation, until: ScenarioTime) {
-        let op = operation.op;
         let may_hold_value = self.may_find_value(operation);
-        if matches!(op, Op::Get { .. } | Op::Cas { .. }) {
+        if operation.access() != Access::Update {
             activity.record_read(operation, may_hold_value);
         }
 
         let is_during_fault = operation.start < until;
         if is_during_fault {
-            activity.count += 1;
             activity.clients.insert(operation.client);
             // A delete changes the key only if there is a value to remove.
-            activity.is_changed |= op.written_value().is_some() || (op.is_write() && may_hold_value);
-        } else if operation.is_acknowledged_write() {
+            let is_delete = operation.call.is_none() && matches!(operation.op, Op::Delete { .. });
+            activity.is_changed |= may_store(operation) || (is_delete && may_hold_value);
+        } else if operation.is_acknowledged_write() && operation.call.is_none() {
+            // Only a write to a register is known to hide all earlier ones.
             activity.record_overwrite(operation.end);
         }
     }
@@ -191,23 +176,26 @@ impl<'a> ExerciseCheck<'a> {
     /// Returns `true` if a value may have been written to the key of `operation` before it observes that key.
     fn may_find_value(&self, operation: &Operation) -> bool {
         // An operation cannot observe its own write.
-        let observed_at = if operation.op.is_write() {
+        let observed_at = if operation.is_update() {
             operation.start
         } else {
             operation.end
         };
-        let first_write = self.first_write.get(&operation.op.key());
+        let first_write = self.first_write.get(&operation.key());
         first_write.is_some_and(|written_at| *written_at < observed_at)
     }
 
     /// Returns `true` if one operation on the key could reveal that another's response was wrong.
     fn may_contradict(&self, activity: &KeyActivity) -> bool {
-        let is_observed = if self.is_key_value {
-            activity.is_change_read
-        } else {
-            activity.count > 1
-        };
-        is_observed && (activity.clients.len() > 1 || !self.has_multiple_clients)
+        activity.is_change_read && (activity.clients.len() > 1 || !self.has_multiple_clients)
+    }
+}
+
+/// Returns whether `operation` tries to store something. A dequeue that finds nothing, for example, has only read.
+fn may_store(operation: &Operation) -> bool {
+    match &operation.call {
+        Some(_) => operation.is_update() && operation.progress() != Some(Progress::None),
+        None => operation.op.written_value().is_some(),
     }
 }
 

@@ -89,7 +89,6 @@ impl HandwrittenRun {
             history: &self.history,
             capabilities: self.capabilities,
             uses_node_protocol: self.uses_node_protocol,
-            is_key_value: true,
         }
     }
 

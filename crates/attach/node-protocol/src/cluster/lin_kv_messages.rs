@@ -1,6 +1,6 @@
-//! Maelstrom's `lin-kv` workload for a linearizable key-value store.
+//! The messages of Maelstrom's `lin-kv` workload for a linearizable key-value store.
 
-use super::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
+use super::response_error::{ResponseError, response_field};
 use schism_trace::kv::{Op, Response};
 use serde_json::{Value, json};
 
@@ -9,56 +9,39 @@ pub(super) const KEY_DOES_NOT_EXIST: u64 = 20;
 const KEY_ALREADY_EXISTS: u64 = 21;
 pub(super) const PRECONDITION_FAILED: u64 = 22;
 
-/// The `lin-kv` workload. It needs no checker of its own, because the standard history checkers apply.
-pub(crate) struct LinKvWorkload;
-
-impl NodeWorkload for LinKvWorkload {
-    fn request(&self, invocation: ClientInvocation) -> Value {
-        let key = invocation.op.key().0;
-        match invocation.op {
-            Op::Get { .. } => json!({ "type": "read", "key": key }),
-            Op::Put { value, .. } => json!({ "type": "write", "key": key, "value": value }),
-            // Maelstrom's workload has no delete, so write `null` instead.
-            Op::Delete { .. } => json!({ "type": "write", "key": key, "value": null }),
-            Op::Cas { expected, new, .. } => json!({ "type": "cas", "key": key, "from": expected, "to": new }),
-        }
+/// Returns the body of the request for `op`.
+pub(super) fn encode(op: Op) -> Value {
+    let key = op.key().0;
+    match op {
+        Op::Get { .. } => json!({ "type": "read", "key": key }),
+        Op::Put { value, .. } => json!({ "type": "write", "key": key, "value": value }),
+        // Maelstrom's workload has no delete, so write `null` instead.
+        Op::Delete { .. } => json!({ "type": "write", "key": key, "value": null }),
+        Op::Cas { expected, new, .. } => json!({ "type": "cas", "key": key, "from": expected, "to": new }),
     }
+}
 
-    fn is_idempotent(&self, request: &Value) -> bool {
-        request["type"] == "read"
-    }
+/// Decodes the successful `response` to `op`.
+pub(super) fn decode(op: Op, response: &Value) -> Result<Response, ResponseError> {
+    Ok(match op {
+        Op::Get { .. } => Response::Value(response_field(response, "value")?),
+        Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        Op::Cas { .. } => Response::Swapped,
+    })
+}
 
-    fn parse_response(
-        &self,
-        invocation: ClientInvocation,
-        _: &Value,
-        response: &Value,
-    ) -> Result<Response, ResponseError> {
-        Ok(match invocation.op {
-            Op::Get { .. } => Response::Value(response_field(response, "value")?),
-            Op::Put { .. } | Op::Delete { .. } => Response::Done,
-            Op::Cas { .. } => Response::Swapped,
-        })
-    }
+/// Returns the result that an error code stands for, or `None` if the error does not complete the operation.
+pub(super) fn decode_error(op: Op, code: u64, response: &Value) -> Result<Option<Response>, ResponseError> {
+    match (op, code) {
+        (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
 
-    /// Returns the result that an error code stands for, or `None` if the error does not complete the operation.
-    fn parse_error(
-        &self,
-        invocation: ClientInvocation,
-        code: u64,
-        response: &Value,
-    ) -> Result<Option<Response>, ResponseError> {
-        match (invocation.op, code) {
-            (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+        // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
+        (Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+        (Op::Cas { expected: None, .. }, KEY_ALREADY_EXISTS) => Ok(Some(Response::Unmatched)),
 
-            // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
-            (Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
-            (Op::Cas { expected: None, .. }, KEY_ALREADY_EXISTS) => Ok(Some(Response::Unmatched)),
-
-            (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
-            (Op::Cas { expected, .. }, PRECONDITION_FAILED) => parse_failed_comparison(expected, response).map(Some),
-            _ => Ok(None),
-        }
+        (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
+        (Op::Cas { expected, .. }, PRECONDITION_FAILED) => parse_failed_comparison(expected, response).map(Some),
+        _ => Ok(None),
     }
 }
 
@@ -90,17 +73,9 @@ mod tests {
         new: 2,
     };
 
-    fn invoke(op: Op) -> ClientInvocation {
-        ClientInvocation {
-            client: 0,
-            operation: 7,
-            op,
-        }
-    }
-
     #[test]
     fn operations_map_to_maelstrom_requests() {
-        let request = |op| LinKvWorkload.request(invoke(op)).to_string();
+        let request = |op| encode(op).to_string();
         assert_eq!(request(Op::Get { key: KEY }), r#"{"key":3,"type":"read"}"#);
         assert_eq!(request(CAS), r#"{"from":1,"key":3,"to":2,"type":"cas"}"#);
         assert_eq!(
@@ -111,7 +86,7 @@ mod tests {
 
     #[test]
     fn read_responses_are_parsed() {
-        let read = |response| LinKvWorkload.parse_response(invoke(Op::Get { key: KEY }), &Value::Null, &response);
+        let read = |response| decode(Op::Get { key: KEY }, &response);
         assert_eq!(read(json!({ "value": 4 })), Ok(Response::Value(Some(4))));
         assert_eq!(read(json!({ "value": null })), Ok(Response::Value(None)));
         assert!(read(json!({})).is_err());
@@ -125,7 +100,7 @@ mod tests {
     fn cas_mismatch_is_a_completed_operation() {
         const TEMPORARILY_UNAVAILABLE: u64 = 11;
 
-        let error = |op, code, response: Value| LinKvWorkload.parse_error(invoke(op), code, &response);
+        let error = |op, code, response: Value| decode_error(op, code, &response);
         let cas = |code, response| error(CAS, code, response);
 
         // `CAS` expects the value 1. `Ok(None)` means that the error does not complete the operation.

@@ -1,0 +1,93 @@
+//! The workload of a linearizable key-value store, which receives the operations of the script as they are.
+
+use super::findings::NonLinearizable;
+use schism_checks::history::{Call, History};
+use schism_checks::linearizability::verify::{CertificateError, verify_violations};
+use schism_checks::workload::{HistoryInput, HistoryReport, ScriptedOperation, Workload};
+use schism_checks::{Certificate, CheckName, SearchBudget, Violation, linearizability, lost_write};
+use schism_trace::kv::Op;
+use std::collections::BTreeSet;
+
+/// The search steps of a check during the run. The final check decides a history that needs more.
+const MAX_INTERIM_STEPS: u64 = 10_000;
+
+/// The workload of a linearizable key-value store.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyValueWorkload;
+
+impl Workload for KeyValueWorkload {
+    fn property(&self) -> CheckName {
+        CheckName::Linearizability
+    }
+
+    fn request(&self, _: ScriptedOperation<'_>) -> Option<Call> {
+        None
+    }
+
+    fn object(&self, op: Op) -> u64 {
+        op.key().0.into()
+    }
+
+    fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
+        let report = linearizability::check(input.history, input.budget);
+        verify_violations(input.history, &report)?;
+
+        let mut non_linearizable_keys = BTreeSet::new();
+        let mut violations = Vec::new();
+        for witness in report.witnesses() {
+            non_linearizable_keys.insert(witness.key);
+            violations.push(linearizability_violation(witness, input.history));
+        }
+        Ok(HistoryReport {
+            is_valid: report.is_linearizable(),
+            non_linearizable_keys,
+            violations,
+        })
+    }
+
+    /// Also returns the repeated writes that make others seem lost.
+    fn find_lost_updates(&self, input: &HistoryInput<'_>, has_split_brain: bool) -> Option<Vec<Violation>> {
+        let HistoryInput {
+            history, trace, names, ..
+        } = *input;
+        let missing_writes = lost_write::check(history, names);
+        if has_split_brain {
+            return Some(missing_writes);
+        }
+
+        // Without a split-brain, a write is reported as lost only if nothing else explains its absence.
+        let mut violations = Vec::new();
+        let mut repeated_writes = BTreeSet::new();
+        for missing in missing_writes {
+            if let Some(repeated) = lost_write::explain_by_repeated_write(&missing, history, trace, names) {
+                let is_new = repeated_writes.insert(repeated.certificate.operations[0]);
+                if is_new {
+                    violations.push(repeated);
+                }
+            } else if !lost_write::may_be_stale_read(&missing, history) {
+                violations.push(missing);
+            }
+        }
+        Some(violations)
+    }
+
+    fn is_refuted(&self, history: &History) -> bool {
+        let budget = SearchBudget {
+            steps: MAX_INTERIM_STEPS,
+            ..SearchBudget::default()
+        };
+        linearizability::check(history, budget).is_linearizable() == Some(false)
+    }
+}
+
+fn linearizability_violation(witness: &linearizability::Witness, history: &History) -> Violation {
+    Violation {
+        check: CheckName::Linearizability,
+        certificate: Certificate {
+            finding: NonLinearizable::new(witness, history).into(),
+            operations: witness.operations.clone(),
+            at: Some(witness.at),
+            ..Certificate::default()
+        },
+    }
+}
