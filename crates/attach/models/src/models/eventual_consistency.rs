@@ -5,8 +5,7 @@
 //! 3. They and all later reads include each update that was acknowledged before them. They also include what earlier reads
 //!    have shown, if the model can tell that.
 //!
-//! Jepsen's `set` and `set-full` checkers and Maelstrom's `pn-counter` checker accept every history that meets these rules.
-//! `docs/reference/checks.md` lists the differences.
+//! `docs/reference/models.md` compares these rules with those of Jepsen and Maelstrom.
 
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ViolationEvidence};
 use schism_trace::HostId;
