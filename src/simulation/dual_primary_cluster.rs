@@ -92,10 +92,6 @@ impl Cluster for DualPrimaryCluster {
         }
     }
 
-    fn role_names(&self) -> RoleNames {
-        RoleNames::PrimaryAndBackup
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         let machine = &self.machines[&host.id()];
         let sim_host = SimHost::without_disk_latency(host.clone());
@@ -128,7 +124,11 @@ impl Cluster for DualPrimaryCluster {
     }
 }
 
-impl SystemUnderTest for DualPrimaryCluster {}
+impl SystemUnderTest for DualPrimaryCluster {
+    fn role_names(&self) -> RoleNames {
+        RoleNames::PrimaryAndBackup
+    }
+}
 
 async fn handle(node: Rc<Node<SimHost>>, nodes: HostSet, incoming: RpcRequest) -> Option<Vec<u8>> {
     let is_from_peer = nodes.contains(incoming.from) && incoming.from != node.number().into();

@@ -109,6 +109,7 @@ pub mod fault {
 
 /// The simulated machine of a node or client: its clock, disk, random numbers and tasks.
 pub mod host {
+    pub use schism_run::systems::RoleNames;
     pub use schism_sim::disk::block_device::BlockDevice;
     pub use schism_sim::disk::sim_disk::DiskFile;
     pub use schism_sim::host::Host;

@@ -4,13 +4,13 @@ use crate::cluster_layout::{ClusterLayout, ServiceContext};
 use crate::service_traits::{CallRequest, CallResult, Service};
 use schism_checks::history::{Access, Call, Operation, Reply};
 use schism_checks::linearizability::sequential_model::Model;
-use schism_checks::workload::Workload;
+use schism_checks::workload::{ScriptedOperation, Workload};
 use schism_models::workloads::{WorkloadModel, request_of, to_call};
 use schism_report::compare::find_tolerance;
 use schism_run::systems::client_protocol::ClientReply;
 use schism_run::systems::{
-    AttemptFuture, AttemptResult, Cluster, OperationAttempt, ReconfigureFuture, ReconfigureRequest, SystemProperties,
-    SystemUnderTest,
+    AttemptFuture, AttemptResult, Cluster, OperationAttempt, ReconfigureFuture, ReconfigureRequest, RoleNames,
+    SystemProperties, SystemUnderTest,
 };
 use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, System};
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, RunSpec, SweepTolerance};
@@ -111,7 +111,19 @@ impl<S: Service> ServiceCluster<S> {
     pub(crate) fn to_history_entry(&self, id: u32, op: <S::Model as Model>::Op) -> (kv::Op, Option<Call>) {
         if S::Model::IS_KEY_VALUE {
             let op = (&op as &dyn Any).downcast_ref();
-            return (*op.expect("the model should have the operations of a script"), None);
+            let op = *op.expect("the model should have the operations of a script");
+            let scripted = ScriptedOperation {
+                seed: 0,
+                id,
+                op,
+                last: None,
+            };
+            assert!(
+                self.workload.request(scripted).is_none(),
+                "a scripted test sends the operations of a key-value store, but this system has another model; write the \
+                 operations in the `script` of a scenario instead"
+            );
+            return (op, None);
         }
 
         let call = to_call(&self.model, op);
@@ -273,6 +285,10 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
 
     fn hosts(&self) -> HostSettings {
         self.service.hosts()
+    }
+
+    fn role_names(&self) -> RoleNames {
+        self.service.role_names()
     }
 
     fn known_failures(&self) -> Vec<KnownFailure> {

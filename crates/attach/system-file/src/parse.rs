@@ -11,6 +11,7 @@ use crate::spec::{AdapterConfig, ClientProtocol, CommandSpec, SystemSpec};
 use schism_checks::CheckName;
 use schism_checks::history::Access;
 use schism_linux::{DATA_DIR, PROJECT_DIR, PlaceholderError, Placeholders};
+use schism_run::systems::RoleNames;
 use schism_scenario::name_suggestions::allowed_names_help;
 use schism_scenario::stores::SYSTEM_FILES;
 use schism_scenario::system_names::split_parameters;
@@ -72,6 +73,8 @@ struct Fields {
     warm_up: Option<bool>,
     election_ms: Option<u64>,
     convergence_ms: Option<u64>,
+    #[serde(default)]
+    role_names: RoleNames,
     #[serde(default)]
     assumptions: FaultAssumptions,
     #[serde(default)]
@@ -303,6 +306,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             convergence: fields.convergence_ms.map(Duration::from_millis),
             version_command: fields.version_command,
             single_node: fields.single_node,
+            role_names: fields.role_names,
             expect: fields.expect,
             failover: fields.failover.unwrap_or(true),
             warm_up: fields.warm_up.unwrap_or(true),

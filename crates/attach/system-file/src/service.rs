@@ -10,7 +10,9 @@ use schism_checks::history::{Call, Reply};
 use schism_checks::workload::Workload;
 use schism_models::models::KeyValue;
 use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
-use schism_run::systems::{Deployment, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest};
+use schism_run::systems::{
+    Deployment, ReconfigureFuture, ReconfigureRequest, RoleNames, SystemProperties, SystemUnderTest,
+};
 use schism_run::{RunTarget, System, SystemError};
 use schism_scenario::stores::SYSTEM_FILES;
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure, RunSettings, ScenarioError, is_system_file};
@@ -332,6 +334,10 @@ impl SystemUnderTest for SystemFile {
             return None;
         }
         run.monitor.describe_unready(node)
+    }
+
+    fn role_names(&self) -> RoleNames {
+        self.spec.role_names
     }
 
     fn untested_features(&self) -> BTreeMap<String, String> {

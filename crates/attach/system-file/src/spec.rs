@@ -6,7 +6,7 @@ use schism_checks::workload::Workload;
 use schism_models::models::KeyValue;
 use schism_models::workloads::{JsonWorkload, NamedWorkload};
 use schism_run::systems::{
-    ExecutorRequirement, Observability, PromisedAvailability, SystemCapabilities, SystemProperties,
+    ExecutorRequirement, Observability, PromisedAvailability, RoleNames, SystemCapabilities, SystemProperties,
 };
 use schism_scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
 use schism_service::{ClusterLayout, Consistency, NodeSelection, PlaceholderDefinitions, Program};
@@ -36,6 +36,8 @@ pub struct SystemSpec {
     pub version_command: Vec<String>,
     /// Whether the system is a single server, which requires a scenario with one node.
     pub single_node: bool,
+    /// The terms by which reports call the roles.
+    pub role_names: RoleNames,
     /// The expected results by scenario name.
     pub expect: BTreeMap<String, SystemExpectation>,
     /// Whether the system keeps serving when a minority of its nodes is lost.

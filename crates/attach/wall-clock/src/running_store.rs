@@ -3,7 +3,7 @@
 use schism_checks::history::{Call, Reply};
 use schism_checks::workload::Workload;
 use schism_models::models::KeyValue;
-use schism_run::systems::{SystemProperties, SystemUnderTest};
+use schism_run::systems::{RoleNames, SystemProperties, SystemUnderTest};
 use schism_service::{CallRequest, CallResult, Consistency, Service};
 use schism_sim::host::Host;
 use schism_system_file::clients::StoreClients;
@@ -63,6 +63,10 @@ impl Service for RunningStore {
 impl SystemUnderTest for RunningStore {
     fn describe_unserved(&self) -> Option<String> {
         self.clients.as_ref()?.store.describe_unserved()
+    }
+
+    fn role_names(&self) -> RoleNames {
+        self.spec.role_names
     }
 
     fn untested_features(&self) -> BTreeMap<String, String> {

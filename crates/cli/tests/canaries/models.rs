@@ -204,6 +204,9 @@ impl Combination<'_> {
 
         self.assert_violates(model.lost_update(), LostWrite);
         self.assert_violates(Defect::Divergence, Convergence);
+        if model == Model::Log {
+            self.assert_violates(Defect::AppliedTwice, Service);
+        }
 
         // A lock has no reads: its clients acquire it instead, and either could be granted it wrongly.
         let only_reads = self.properties(ONLY_READS_DURING_PARTITION, Defect::None);

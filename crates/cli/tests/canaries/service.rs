@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 const PORT: u16 = 7000;
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 const LEASE: Duration = Duration::from_millis(1000);
 
 pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect) -> RunTarget {
@@ -230,6 +231,11 @@ where
         // Every replica must answer its final reads, so these nodes use the data of n1 instead of redirecting.
         let is_eventual = self.consistency().promise() != PromisedConsistency::Linearizable;
         let owner = if is_owner { name.clone() } else { "n1".to_owned() };
+        // A partition has an effect only on nodes that talk to each other.
+        if name != "n1" {
+            host.spawn(send_heartbeats(host.clone()));
+        }
+
         let listener = host.listen(PORT).unwrap();
         for connection_number in 1..=u32::MAX {
             let mut stream = listener.accept().await;
@@ -249,10 +255,9 @@ where
                     let mut stores = lock(&stores);
                     let store = stores.get_mut(&owner).unwrap();
                     store.now = node.now();
-                    Some(execute(store, serde_json::from_str(&request).unwrap()))
+                    Ok(execute(store, serde_json::from_str(&request).unwrap()))
                 } else {
-                    // This redirects the client.
-                    None
+                    Err(owner)
                 };
 
                 let line = serde_json::to_string(&response).unwrap() + "\n";
@@ -272,17 +277,25 @@ where
             return CallResult::Unknown;
         };
 
-        let response: Option<M::Ret> = serde_json::from_str(&response).unwrap();
+        let response: Result<M::Ret, String> = serde_json::from_str(&response).unwrap();
         match response {
-            Some(response) => CallResult::Ok(response),
-            None => CallResult::Refused {
-                leader_hint: Some("n1".to_owned()),
+            Ok(response) => CallResult::Ok(response),
+            Err(owner) => CallResult::Refused {
+                leader_hint: Some(owner),
             },
         }
     }
 }
 
 impl<M: Model> SystemUnderTest for Canary<M> {}
+
+/// Keeps opening a connection to n1, and closing it without a request.
+async fn send_heartbeats(host: Host) {
+    loop {
+        drop(tokio::time::timeout(HEARTBEAT_INTERVAL, host.connect("n1", PORT)).await);
+        host.sleep(HEARTBEAT_INTERVAL).await;
+    }
+}
 
 async fn read_line(stream: &mut Stream) -> Option<String> {
     let mut line = String::new();

@@ -26,30 +26,76 @@ fn run_with_system(dir: &TestDir, arguments: &str, system: &str, exit_code: i32)
     collapse_whitespace(&format!("{out} {err}"))
 }
 
-/// Only key-value histories can be exported. For other services, the reads and writes in the history are just
-/// placeholders for the real requests.
 #[test]
-fn only_key_value_histories_can_be_exported() {
+fn key_value_history_is_exported() {
     let dir = TestDir::new();
     dir.write("nodes.toml", THREE_NODES);
-    let export = |service: &str, file: &str, format: &str, exit_code| {
-        let system = format!("{service}:python3 '{}'", example_path(file));
-        run_with_system(
-            &dir,
-            &format!("export nodes.toml --seed 1 --to {format} --out history"),
-            &system,
-            exit_code,
-        )
-    };
+    let system = format!("nodes:python3 '{}'", example_path("../course/solutions/snapshots.py"));
 
-    export("nodes", "../course/solutions/snapshots.py", "jepsen", exit::OK);
+    run_with_system(
+        &dir,
+        "export nodes.toml --seed 1 --to jepsen --out history",
+        &system,
+        exit::OK,
+    );
     dir.run_expecting(exit::OK, "check history");
+}
 
-    for format in ["jepsen", "json", "porcupine"] {
-        let error = export("nodes/echo", "python/echo.py", format, exit::USAGE);
-        assert!(error.contains("is not a key-value store"), "{format}: {error}");
+/// Returns the canary that implements `service`, with `defect`.
+fn canary(service: &str, defect: &str) -> String {
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries/node.py");
+    format!("nodes/{service}:python3 -B '{program}' {defect} {service}")
+}
+
+#[test]
+fn exported_history_of_another_model_has_the_verdict_of_its_run() {
+    let dir = TestDir::new();
+    dir.write("nodes.toml", THREE_NODES);
+
+    for (service, format, update, options) in [
+        ("counter", "jepsen", ":f :add, :value 1,", "--model counter"),
+        ("set", "json", r#""f":"add""#, "--model set"),
+        ("log", "jepsen", ":f :append", "--model log"),
+        ("queue", "json", r#""f":"enqueue""#, "--model queue"),
+        ("g-set", "jepsen", ":final? true", "--consistency eventual"),
+        ("g-counter", "json", r#""final?":true"#, "--consistency eventual"),
+    ] {
+        for (defect, exit_code) in [("None", exit::OK), ("DroppedItem", exit::VIOLATION)] {
+            let export = format!("export nodes.toml --to {format} --out history");
+            run_with_system(&dir, &export, &canary(service, defect), exit::OK);
+
+            assert_contains(&dir.read("history"), update);
+            dir.run_expecting(exit_code, &format!("check history {options}"));
+        }
     }
-    export("nodes/echo", "python/echo.py", "perfetto", exit::OK);
+
+    let error = run_with_system(
+        &dir,
+        "export nodes.toml --to porcupine",
+        &canary("set", "None"),
+        exit::USAGE,
+    );
+    assert_contains(&error, "is not a key-value store");
+}
+
+#[test]
+fn recording_and_shrunk_run_show_the_requests_that_were_sent() {
+    let dir = TestDir::new();
+    dir.write("nodes.toml", THREE_NODES);
+    let system = canary("queue", "DroppedItem");
+
+    let report = run_with_system(&dir, "run nodes.toml --out failure.toml", &system, exit::VIOLATION);
+    assert_contains(&report, " enqueue ");
+    assert_contains(&dir.read("failure.toml"), "], # dequeue\n");
+
+    let summary = run_with_system(
+        &dir,
+        "shrink failure.toml --out small.toml --budget 20",
+        &system,
+        exit::OK,
+    );
+    assert!(!summary.contains("put k"), "{summary}");
+    assert_contains(&dir.read("small.toml"), "], # enqueue ");
 }
 
 #[test]

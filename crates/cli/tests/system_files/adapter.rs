@@ -97,15 +97,11 @@ fn log_shows_locks_and_queues_in_their_own_terms() {
     for (system, expected) in [
         (
             "lock",
-            [
-                "acquire <- n1: granted",
-                "acquire <- n1: held by another client",
-                "release <- n1: done",
-            ],
+            ["acquire <- n1: true", "acquire <- n1: false", "release <- n1: true"],
         ),
         (
             "queue",
-            ["<- n1: enqueued", "dequeue <- n1: item", "dequeue <- n1: empty"],
+            ["enqueue 1 <- n1: ok", "dequeue <- n1: 1", "dequeue <- n1: null"],
         ),
     ] {
         let log = assert_prints(

@@ -1,6 +1,6 @@
 //! Evidence that must not be overlooked, and failures that must not be blamed on the store in `verdicts.py`.
 
-use super::{assert_prints, edit, write_files};
+use super::{assert_prints, edit, exit, write_files};
 use tempfile::TempDir;
 
 const SYSTEM: &str = r#"
@@ -286,4 +286,30 @@ fn sweep_continues_after_a_seed_reaches_a_limit_of_the_simulator() {
         let output = assert_prints(&dir, &format!("{sweep} --format json"), code, r#""no_verdict":1,"#);
         assert!(output.contains(r#""seeds":2,"#), "{output}");
     }
+}
+
+#[test]
+fn system_file_declares_the_names_of_its_roles() {
+    let system =
+        include_str!("../canaries/redis.toml").replace("failover", "role_names = 'primary_and_backup'\nfailover");
+    let scenario = "version = 1
+        name = 'calm'
+        title = 'No faults'
+        sites = [{ name = 'dc', nodes = 2, clients = 1 }]
+        timing = { duration_ms = 2000 }
+        workload = { operations = 10, start_ms = 100 }";
+    let dir = write_files(&[
+        ("calm.toml", scenario),
+        ("system.toml", &system),
+        ("adapter.py", include_str!("../canaries/adapter.py")),
+        ("server.py", include_str!("../canaries/server.py")),
+        ("store.py", include_str!("../canaries/store.py")),
+    ]);
+
+    assert_prints(
+        &dir,
+        "run calm.toml --system system.toml --timeline",
+        exit::OK,
+        "(P primary . backup)",
+    );
 }

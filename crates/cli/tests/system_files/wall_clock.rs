@@ -5,7 +5,7 @@
 mod adapter_protocol;
 
 use crate::exit;
-use crate::{command, write_files};
+use crate::{assert_prints, command, write_files};
 use serde_json::Value;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
@@ -98,6 +98,36 @@ fn partition_exposes_local_reads() {
 
     let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
     assert!(page.contains("bug=local-reads"));
+}
+
+/// The history is checked in another process than that of the clients.
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn lock_is_checked_against_its_model() {
+    let system = r#"
+        version = 1
+        failover = false
+        parameters = { defect = "None" }
+        process = [{ command = ["python3", "-BES", "{dir}/server.py", "adapter", "{node}", "{first}", "{defect}", "lock"] }]
+        protocol = { kind = "adapter", command = ["python3", "-BES", "adapter.py"], model = "lock" }
+    "#;
+    let (without_faults, _) = PARTITION.split_once("[[faults]]").unwrap();
+    let dir = write_files(&[
+        ("calm.toml", without_faults),
+        ("system.toml", system),
+        ("adapter.py", include_str!("../canaries/adapter.py")),
+        ("server.py", include_str!("../canaries/server.py")),
+        ("store.py", include_str!("../canaries/store.py")),
+    ]);
+
+    let arguments = "real calm.toml --system system.toml";
+    assert_prints(&dir, arguments, exit::OK, "linearizability");
+    assert_prints(
+        &dir,
+        &format!("{arguments} --set defect=DoubleGrant"),
+        exit::VIOLATION,
+        "Acquire",
+    );
 }
 
 #[test]

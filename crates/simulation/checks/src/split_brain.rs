@@ -481,9 +481,11 @@ fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
 /// Describes two conflicting writes, and the period in which both of their nodes were leader.
 fn build_violation(conflict: Conflict, trace: &Trace, names: OperationNames) -> Violation {
     let Conflict { leaders, first, second } = conflict;
+    // A system without terms reports 0.
+    let has_terms = first.term > 0 || second.term > 0;
     let write = |ack: &Ack| LeaderWrite {
         node: ack.node,
-        term: ack.term,
+        term: has_terms.then_some(ack.term),
         client: ack.operation.client,
         key: ack.operation.key(),
         request: names.describe(ack.operation),
@@ -539,12 +541,16 @@ fn format_keys(first: Key, second: Key) -> String {
     }
 }
 
+fn format_term(term: Option<u64>) -> String {
+    term.map_or_else(String::new, |term| format!(" (term {term})"))
+}
+
 /// One of the writes of a [`SplitBrain`].
 #[derive(Debug, thiserror::Error)]
-#[error("{node} (term {term}) acknowledged client {client}'s {request} at {time}")]
+#[error("{node}{} acknowledged client {client}'s {request} at {time}", format_term(*.term))]
 struct LeaderWrite {
     node: HostId,
-    term: u64,
+    term: Option<u64>,
     client: u32,
     key: Key,
     request: String,
@@ -713,7 +719,7 @@ mod tests {
         assert_eq!(found[0].at, Some(ScenarioTime::from_millis(6)));
         assert_eq!(
             found[0].to_string(),
-            "n1 (term 0) acknowledged client 1's put k3=1 at 0.003 s and n2 (term 0) acknowledged client 2's put \
+            "n1 acknowledged client 1's put k3=1 at 0.003 s and n2 acknowledged client 2's put \
              k3=2 at 0.006 s; both acted as leader for k3 from 0.001 s to 0.006 s, and neither knew of the \
              other's operation"
         );

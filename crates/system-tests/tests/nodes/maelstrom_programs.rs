@@ -259,3 +259,46 @@ fn twelve_nodes_are_listed_in_numerical_order() {
     let parsed: RunOutcome = serde_json::from_str(&json).unwrap();
     assert_eq!(parsed.acks_by_node, run.outcome.acks_by_node);
 }
+
+/// A set whose replicas exchange their elements only when a client reads, after they have responded.
+const READ_REPAIR: &str = r#"
+import json, sys
+elements = set()
+for message in map(json.loads, sys.stdin):
+    body = message["body"]
+    def send(dest, **fields):
+        print(json.dumps({"src": message["dest"], "dest": dest, "body": fields}), flush=True)
+    if body["type"] == "pull":
+        send(message["src"], type="push", elements=list(elements))
+    elif body["type"] == "push":
+        elements.update(body["elements"])
+    else:
+        nodes = body["node_ids"] if body["type"] == "init" else nodes
+        elements.update([body["element"]] if body["type"] == "add" else [])
+        send(message["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], value=list(elements))
+        for node in nodes if body["type"] == "read" else []:
+            send(node, type="pull")
+"#;
+
+#[test]
+fn first_read_after_the_quiet_period_counts() {
+    let scenario = r#"
+        version = 1
+        name = "late-add"
+        title = "No read follows the add before the quiet period"
+        sites = [{ name = "dc", nodes = 2, clients = 1 }]
+        timing = { duration_ms = 2000 }
+        workload = { keys = 4, start_ms = 500, script = [{ at_ms = 1000, client = 0, op = "put k0=1" }] }
+    "#;
+    let run = Project::new("python3", READ_REPAIR, scenario).run(NodeService::GSet);
+
+    assert_eq!(
+        run.final_reads.len(),
+        2,
+        "each replica is read once, however many keys the script has"
+    );
+    assert_eq!(
+        run.outcome.violations[0].certificate.to_string(),
+        "the replicas did not converge: the final reads at n1 and n2 differ; at n2, the acknowledged add of 1 is missing"
+    );
+}

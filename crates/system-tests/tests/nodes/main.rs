@@ -401,7 +401,7 @@ fn pn_counter() -> String {
 
 /// Asserts that the Python code `correct` passes the checks of `service`, and that its model rejects `faulty`.
 #[track_caller]
-fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str) {
+fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str, check: CheckName) {
     let run_code = |code| {
         let (_dir, command) = write_python_program(code);
         let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
@@ -413,7 +413,7 @@ fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str)
     assert!(violations.is_empty(), "{service:?}: {violations:?}");
 
     let failed = failed_checks(&run_code(faulty));
-    assert!(failed.contains(&CheckName::Service), "{service:?}: {failed:?}");
+    assert!(failed.contains(&check), "{service:?}: {failed:?}");
 }
 
 #[test]
@@ -425,6 +425,7 @@ fn echo_model_rejects_a_fixed_response() {
         NodeService::Echo,
         &echo("message['body']['echo']"),
         &echo("'Please echo 7'"),
+        CheckName::Service,
     );
 }
 
@@ -440,6 +441,7 @@ fn unique_ids_model_rejects_a_counter_without_the_node_name() {
         NodeService::UniqueIds,
         &ids("f'{node.id}-{next(count)}'"),
         &ids("next(count)"),
+        CheckName::Service,
     );
 }
 
@@ -455,6 +457,7 @@ fn convergent_models_reject_nodes_that_do_not_gossip() {
             service,
             &format!("{GOSSIP}{handlers}"),
             &format!("{without_gossip}{handlers}"),
+            CheckName::Convergence,
         );
     }
 }
@@ -462,7 +465,12 @@ fn convergent_models_reject_nodes_that_do_not_gossip() {
 #[test]
 fn pn_counter_model_rejects_a_grow_only_counter() {
     let grow_only_counter = format!("{GOSSIP}{COUNTER}");
-    assert_model_distinguishes(NodeService::PnCounter, &pn_counter(), &grow_only_counter);
+    assert_model_distinguishes(
+        NodeService::PnCounter,
+        &pn_counter(),
+        &grow_only_counter,
+        CheckName::LostWrite,
+    );
 }
 
 /// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.

@@ -49,6 +49,10 @@ node.run()"#
     )
 }
 
+fn has_reason(outcome: &schism_run::RunOutcome, start: &str) -> bool {
+    outcome.inconclusive.iter().any(|reason| reason.starts_with(start))
+}
+
 #[test]
 fn cas_errors_are_checked_against_the_stored_value() {
     let correct = run_store("").outcome;
@@ -76,7 +80,10 @@ fn store_whose_cas_never_succeeds_does_not_pass() {
     ] {
         let outcome = run_store(prelude).outcome;
         assert_eq!(outcome.verdict, verdict, "{prelude}");
-        assert_eq!(outcome.inconclusive, ["no `cas` request succeeded"]);
+        assert!(
+            has_reason(&outcome, "no value-replacing `cas` request succeeded"),
+            "{prelude}"
+        );
     }
 }
 
@@ -87,7 +94,8 @@ fn store_whose_cas_only_creates_keys_is_inconclusive() {
     if found is None: store[body['key']] = body['to']; return node.reply(message, type='cas_ok')",
     )
     .outcome;
-    assert_eq!(outcome.inconclusive, ["no value-replacing `cas` request succeeded"]);
+    assert_eq!(outcome.inconclusive.len(), 1);
+    assert!(has_reason(&outcome, "no value-replacing `cas` request succeeded"));
 }
 
 #[test]
@@ -141,10 +149,7 @@ node.run()";
     let outcome = run_code(&scenario, NodeService::GCounter, code).outcome;
 
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
-    assert!(
-        outcome.inconclusive.contains(&"no `read` request succeeded".to_owned()),
-        "{outcome:?}"
-    );
+    assert!(has_reason(&outcome, "no `read` request succeeded"), "{outcome:?}");
 }
 
 #[test]
@@ -158,7 +163,7 @@ fn comparison_shows_the_request_that_one_node_refused() {
     let comparison = compare_runs(vec![answers, run_with("raise Error(10)")]);
 
     let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
-    assert!(text.contains(r#""type":"echo""#), "{text}");
+    assert!(text.contains(r#"echo "Please echo"#), "{text}");
     assert!(text.contains(" ok at n1"), "{text}");
 }
 

@@ -102,12 +102,12 @@ pub struct ObservedResult {
     pub system: String,
     /// The operation as issued. The expected value of a CAS may differ between systems.
     pub op: Op,
-    /// The request that `op` stands for, if it is a placeholder. See [`CompletedRun::requests`].
+    /// The request that was sent for `op`, unless the system is a key-value store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
     /// The completion status.
     pub status: CompletionStatus,
-    /// The response, if the operation was acknowledged and is not a placeholder.
+    /// The response of a key-value store, if the operation was acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<kv::Response>,
     /// The node that acknowledged the operation.

@@ -48,6 +48,21 @@ pub struct LockState {
     /// The greatest token known to have been issued.
     pub(super) max_token: Option<u64>,
     holder: Holder,
+    /// The latest expiry that an operation so far has relied on. No later operation can have returned before it.
+    expired_at: ScenarioTime,
+}
+
+impl LockState {
+    /// Returns this state at a time when the lease of its holder, if any, has expired.
+    fn after_expiry(self) -> LockState {
+        match self.holder {
+            Holder::Free => self,
+            Holder::Held { until, .. } => LockState {
+                expired_at: self.expired_at.max(until),
+                ..self
+            },
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -84,12 +99,13 @@ impl Lock {
                     token: Some(token),
                     until,
                 },
+                ..state.after_expiry()
             }),
             Some(LockResponse::Busy) if state.holder != Holder::Free => Some(state),
             // The response was lost, so the lock is granted with an unknown token.
             None if may_be_free => Some(LockState {
                 holder: Holder::Held { token: None, until },
-                ..state
+                ..state.after_expiry()
             }),
             _ => None,
         }
@@ -109,7 +125,8 @@ impl Lock {
                 holder: Holder::Free,
                 ..state
             }),
-            Some(LockResponse::NotHeld) if !is_holder || self.may_be_free(state.holder, times) => Some(state),
+            Some(LockResponse::NotHeld) if !is_holder => Some(state),
+            Some(LockResponse::NotHeld) if self.may_be_free(state.holder, times) => Some(state.after_expiry()),
             _ => None,
         }
     }
@@ -124,6 +141,7 @@ impl Model for Lock {
         LockState {
             max_token: None,
             holder: Holder::Free,
+            expired_at: ScenarioTime::ZERO,
         }
     }
 
@@ -144,6 +162,10 @@ impl Model for Lock {
         ret: Option<&LockResponse>,
         times: OperationTimes,
     ) -> Vec<LockState> {
+        if times.returned.is_some_and(|returned| returned < state.expired_at) {
+            return Vec::new();
+        }
+
         let after = match *op {
             LockOp::Acquire => self.acquire(*state, ret.copied(), &times),
             LockOp::Release { token } => self.release(*state, token, ret.copied(), &times),

@@ -48,7 +48,7 @@ pub static WORKLOADS: &[NamedWorkload] = &[
 ];
 
 /// A model whose requests and responses have a JSON form. It has one object.
-pub trait JsonModel: WorkloadModel {
+pub trait JsonModel: WorkloadModel + Send + Sync {
     /// Returns one operation of each kind.
     fn examples(&self) -> Vec<Self::Op>;
 
@@ -64,7 +64,7 @@ pub trait JsonModel: WorkloadModel {
 }
 
 /// A workload whose [`Call`]s have their arguments as JSON.
-pub trait JsonWorkload: Workload {
+pub trait JsonWorkload: Workload + Send + Sync {
     /// Returns one request of each kind.
     fn examples(&self) -> Vec<Call>;
 

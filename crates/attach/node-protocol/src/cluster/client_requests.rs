@@ -1,7 +1,7 @@
 //! The client side of the protocol: sends an operation to a node as a message and interprets the response. Error codes
 //! follow Maelstrom's `doc/protocol.md`.
 
-use super::ClusterState;
+use super::SharedState;
 use super::abbreviation::abbreviate;
 use super::call_messages::CallMessages;
 use super::lin_kv_messages;
@@ -65,7 +65,7 @@ impl RequestTracker {
     }
 
     /// Sends one request to a node and waits for the response until the attempt times out.
-    pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
+    pub(crate) async fn attempt(&self, cluster: &SharedState, attempt: OperationAttempt<'_>) -> AttemptResult {
         let sim_state = attempt.client.sim_state();
         let client = attempt.client.id();
         let node = attempt.node;
@@ -151,7 +151,7 @@ impl Request<'_> {
     }
 }
 
-fn request_envelope(cluster: &ClusterState, attempt: &OperationAttempt, msg_id: u64, mut body: Value) -> Envelope {
+fn request_envelope(cluster: &SharedState, attempt: &OperationAttempt, msg_id: u64, mut body: Value) -> Envelope {
     body["msg_id"] = msg_id.into();
     // Maelstrom has no such field, and a strict parser would reject it.
     if cluster.program.protocol == NodeProtocol::Lockstep {
@@ -176,7 +176,7 @@ fn classify_error(code: u64, body: &Value) -> AttemptOutcome {
 
 /// Sends the request of an attempt, and returns the channel on which its response arrives.
 fn send_request(
-    cluster: &ClusterState,
+    cluster: &SharedState,
     attempt: &OperationAttempt,
     msg_id: u64,
     envelope: Envelope,
@@ -222,7 +222,7 @@ enum AttemptOutcome {
 }
 
 impl AttemptOutcome {
-    fn into_result(self, cluster: &ClusterState, response: &NodeResponse) -> AttemptResult {
+    fn into_result(self, cluster: &SharedState, response: &NodeResponse) -> AttemptResult {
         match self {
             AttemptOutcome::Completed(outcome) => AttemptResult {
                 reply: ClientReply::Ok {

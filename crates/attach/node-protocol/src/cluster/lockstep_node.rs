@@ -1,6 +1,6 @@
 //! The event loop of a lockstep node: sends events to the process one at a time and performs the resulting actions.
 
-use super::ClusterState;
+use super::SharedState;
 use super::error::{EnvironmentError, NodeError, ProgramError};
 use super::event_journal::HandledEvent;
 use super::lockstep_process::LockstepChild;
@@ -59,11 +59,7 @@ impl From<ProgramError> for StopReason {
 
 /// Runs a node until its host crashes. After a disk failure, restarts the process a second later, as a supervisor
 /// would.
-pub(crate) async fn run(
-    cluster: Arc<ClusterState>,
-    host: Host,
-    first_process: Result<LockstepChild, EnvironmentError>,
-) {
+pub(crate) async fn run(cluster: Arc<SharedState>, host: Host, first_process: Result<LockstepChild, EnvironmentError>) {
     let mut first_process = Some(first_process);
     loop {
         let mailbox = cluster.router.open_mailbox(&host);
@@ -110,7 +106,7 @@ struct TimerDeadline {
 
 /// A running node process with its disk, mailbox and timers.
 struct RunningNode<'a> {
-    cluster: &'a ClusterState,
+    cluster: &'a SharedState,
     host: &'a Host,
     child: LockstepChild,
     mailbox: &'a Mailbox,
@@ -125,7 +121,7 @@ struct RunningNode<'a> {
     self_sends: usize,
 }
 
-async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, mailbox: &Mailbox) -> StopReason {
+async fn run_process(cluster: &SharedState, host: &Host, child: LockstepChild, mailbox: &Mailbox) -> StopReason {
     let disk = match NodeStorage::open(host) {
         Ok(disk) => disk,
         Err(error) => return StopReason::Disk(error),

@@ -13,7 +13,7 @@ use super::node_program::NodeService;
 use super::outbox::{Outbox, json_members};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use super::stderr_capture::describe_simulated_exit;
-use super::{ClusterState, maelstrom_process};
+use super::{SharedState, maelstrom_process};
 use schism_linux::{PipeReader, PipeWriter};
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::time::TrueTime;
@@ -60,7 +60,7 @@ enum SetupParameters<'a> {
 
 /// Runs a node's process until its host crashes. If the process exits or violates the protocol, this is reported as a
 /// node panic.
-pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
+pub(super) async fn run(cluster: Arc<SharedState>, host: Host) {
     let mailbox = cluster.router.open_mailbox(&host);
     let node = MaelstromNode {
         cluster: &cluster,
@@ -120,7 +120,7 @@ impl OutputRate {
 
 /// The connection between one process and the cluster.
 struct MaelstromNode<'a> {
-    cluster: &'a ClusterState,
+    cluster: &'a SharedState,
     host: &'a Host,
     mailbox: &'a Mailbox,
 }

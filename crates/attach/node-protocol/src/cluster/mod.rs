@@ -70,11 +70,11 @@ const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 
 /// A cluster whose nodes are external processes.
 pub(crate) struct NodesCluster {
-    shared: Arc<ClusterState>,
+    shared: Arc<SharedState>,
 }
 
 /// The state shared by the nodes and clients of a run.
-pub(crate) struct ClusterState {
+pub(crate) struct SharedState {
     /// The program that every node runs.
     pub program: &'static NodeProgram,
     /// The deployment parameters passed to the nodes.
@@ -105,7 +105,7 @@ impl NodesCluster {
         deployment: &Deployment,
         journal: Option<EventJournal>,
     ) -> NodesCluster {
-        let shared = ClusterState {
+        let shared = SharedState {
             program,
             deployment: deployment.clone(),
             router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
@@ -124,7 +124,7 @@ impl NodesCluster {
     }
 }
 
-impl ClusterState {
+impl SharedState {
     /// Aborts the run without a verdict. Only the first reason is kept.
     pub(crate) fn abort(&self, reason: String) {
         lock(&self.abort_reason).get_or_insert(reason);
@@ -208,10 +208,6 @@ impl Cluster for NodesCluster {
         self.shared.requests.workload()
     }
 
-    fn role_names(&self) -> RoleNames {
-        *lock(&self.shared.role_names)
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         let cluster = self.shared.clone();
         let program = cluster.program;
@@ -265,6 +261,10 @@ impl Cluster for NodesCluster {
 }
 
 impl SystemUnderTest for NodesCluster {
+    fn role_names(&self) -> RoleNames {
+        *lock(&self.shared.role_names)
+    }
+
     fn adapt_operation(&self, op: Op) -> Op {
         self.shared.program.adapt_operation(op)
     }

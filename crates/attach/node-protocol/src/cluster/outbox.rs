@@ -1,6 +1,6 @@
 //! Routes the messages that a node sends to other nodes, clients, services or itself.
 
-use super::ClusterState;
+use super::SharedState;
 use super::error::ProgramError;
 use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
@@ -12,7 +12,7 @@ use schism_trace::{HostId, MessageId, MessageKind};
 /// The sending side of a node.
 pub(crate) struct Outbox<'a> {
     /// The cluster that the node belongs to.
-    pub cluster: &'a ClusterState,
+    pub cluster: &'a SharedState,
     /// The host of the node.
     pub host: &'a Host,
     /// The node's own mailbox, for messages to itself.

@@ -380,14 +380,8 @@ impl StoreClients {
     /// Implements [`Service::call`](schism_service::Service::call).
     ///
     /// # Panics
-    /// Panics if `request` names a node of another run, or if the store has another model than the key-value store.
+    /// Panics if `request` names a node of another run.
     pub async fn call(&self, client: &Host, request: CallRequest<'_, Op>) -> CallResult<Response> {
-        assert!(
-            self.workload.is_none(),
-            "a scripted test sends the operations of a key-value store, but the system file has another model; use a \
-             scenario with a script instead"
-        );
-
         let result = self
             .send(client, request.with_op(&StoreRequest::KeyValue(*request.op)))
             .await;

@@ -410,3 +410,54 @@ fn first_and_quorum_refer_to_members() {
     assert!(gateway.command.join(" ").ends_with("--follow 10.0.0.2"), "{gateway:?}");
     assert!(gateway.files["store.conf"].contains(r#""quorum": 2"#));
 }
+
+#[test]
+fn model_must_fit_the_protocol_and_the_consistency() {
+    let parse_with = |top_level: &str, protocol: &str| {
+        parse(&format!(
+            "version = 1\n{top_level}\nprocess = [{{ command = ['a'] }}]\n[protocol]\n{protocol}"
+        ))
+    };
+    let http = "kind = 'http'\nmodel = 'log'\noperations.read = { url = 'http://{address}/' }";
+    let with_append = format!("{http}\noperations.append = {{ url = 'http://{{address}}/' }}");
+    assert!(parse_with("", &with_append).is_ok());
+    assert!(parse_with("convergence_ms = 10", "kind = 'redis'\nport = 1\nmodel = 'set'").is_ok());
+
+    for (top_level, protocol, expected) in [
+        ("", "kind = 'redis'\nport = 1\nmodel = 'qeue'", "unknown model `qeue`"),
+        (
+            "",
+            "kind = 'redis'\nport = 1\nmodel = 'lock'",
+            "the Redis client has no requests for a lock",
+        ),
+        ("", http, "missing field `operations.append`"),
+        (
+            "",
+            &with_append.replace("append", "add"),
+            "the model has no operation `add`",
+        ),
+        (
+            "",
+            &with_append.replace("'log'", "'kv'"),
+            "`operations` does not apply to a key-value store",
+        ),
+        (
+            "",
+            &format!("{with_append}\nget = {{ url = 'a' }}"),
+            "`get` does not apply to this model",
+        ),
+        (
+            "",
+            &with_append.replace("append = {", "append = { body = '',"),
+            "the request lacks {value}",
+        ),
+        (
+            "convergence_ms = 10",
+            &with_append,
+            "a log cannot be eventually consistent",
+        ),
+    ] {
+        let error = parse_with(top_level, protocol).unwrap_err().to_plain_text();
+        assert!(error.contains(expected), "{error}");
+    }
+}

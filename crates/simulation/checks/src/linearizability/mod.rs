@@ -189,8 +189,8 @@ pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
         let operations = history
             .operations
             .iter()
-            .cloned()
             .filter(|operation| !is_unmatched(operation))
+            .cloned()
             .collect();
         let report = check(&History { operations }, budget);
         if report.is_linearizable() == Some(false) {

@@ -62,11 +62,6 @@ pub trait Cluster: SystemUnderTest {
         key.to_string()
     }
 
-    /// Returns the names by which reports call the roles of the nodes. Called after the run.
-    fn role_names(&self) -> RoleNames {
-        RoleNames::LeaderAndFollower
-    }
-
     /// Returns whether `key` may be among the keys that a leader of `scope` serves.
     fn is_in_scope(&self, _key: Key, _scope: schism_trace::KeyScope) -> bool {
         true

@@ -1,6 +1,6 @@
 //! The optional behaviour that a built-in system and a user's service declare in the same way.
 
-use super::{ReconfigureFuture, ReconfigureRequest};
+use super::{ReconfigureFuture, ReconfigureRequest, RoleNames};
 use schism_scenario::{FaultAssumptions, HostSettings, KnownFailure};
 use schism_trace::kv::{Op, RequestId};
 use std::collections::BTreeMap;
@@ -37,6 +37,11 @@ pub trait SystemUnderTest {
     #[doc(hidden)]
     fn hosts(&self) -> HostSettings {
         HostSettings::default()
+    }
+
+    /// Returns the names by which reports call the roles of the nodes. Called after the run.
+    fn role_names(&self) -> RoleNames {
+        RoleNames::LeaderAndFollower
     }
 
     /// Returns the failures that a sweep or test counts without failing, so that it goes on to find others.

@@ -233,22 +233,24 @@ fn last_writer_wins_store_passes() -> Gossip<KeyValue> {
 
 #[test]
 fn gossip_is_not_linearizable() {
-    assert_fails(set(Bug::ClaimsTooMuch), "linearizability", "");
+    let outcome = run_service(set(Bug::ClaimsTooMuch), &scenario(), 0).outcome;
+    assert_eq!(outcome.linearizable, Some(false));
+    assert_fails(
+        set(Bug::ClaimsTooMuch),
+        "split_brain",
+        "n1 acknowledged client 2's Add(",
+    );
 }
 
 #[test]
 fn lost_update_fails_although_the_replicas_agree() {
     assert_fails(
         set(Bug::Volatile),
-        "convergence",
+        "lost_write",
         "lacks an update: the acknowledged add of",
     );
-    assert_fails(
-        counter(Bug::Volatile),
-        "convergence",
-        "lacks an update: the acknowledged adds sum to",
-    );
-    assert_fails(key_value(Bug::FirstWriterWins), "convergence", "later acknowledged");
+    assert_fails(counter(Bug::Volatile), "lost_write", "but the acknowledged adds sum to");
+    assert_fails(key_value(Bug::FirstWriterWins), "lost_write", "later acknowledged");
 }
 
 #[test]
@@ -263,7 +265,7 @@ fn replicas_that_never_converge_fail() {
 
 #[test]
 fn read_of_an_update_that_was_never_made_fails() {
-    assert_fails(counter(Bug::AppliesTwice), "service", "n2 gave an impossible response");
+    assert_fails(counter(Bug::AppliesTwice), "service", "the read at n2 is impossible");
 }
 
 #[test]

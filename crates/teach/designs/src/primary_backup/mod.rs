@@ -132,13 +132,6 @@ impl Cluster for PrimaryBackupCluster {
         }
     }
 
-    fn role_names(&self) -> RoleNames {
-        match self.config.policy {
-            ReplicationPolicy::Lease => RoleNames::LeaderAndFollower,
-            ReplicationPolicy::Asynchronous | ReplicationPolicy::Synchronous => RoleNames::PrimaryAndBackup,
-        }
-    }
-
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states.process(host, move |host, storage, replica| {
@@ -152,6 +145,13 @@ impl Cluster for PrimaryBackupCluster {
 }
 
 impl SystemUnderTest for PrimaryBackupCluster {
+    fn role_names(&self) -> RoleNames {
+        match self.config.policy {
+            ReplicationPolicy::Lease => RoleNames::LeaderAndFollower,
+            ReplicationPolicy::Asynchronous | ReplicationPolicy::Synchronous => RoleNames::PrimaryAndBackup,
+        }
+    }
+
     /// A lease has no margin for drift.
     fn assumptions(&self) -> schism_scenario::FaultAssumptions {
         let mut assumptions = schism_scenario::FaultAssumptions::default();

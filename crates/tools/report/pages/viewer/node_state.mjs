@@ -297,6 +297,6 @@ const TRANSITIONS = {
 
 /** @param {Operation} operation */
 function writeOf(operation) {
-  if (!operation || operation.op === "get") return undefined;
+  if (!operation || operation.op === "get" || operation.op === "update") return undefined;
   return { key: operation.key, value: operation.op === "delete" ? null : operation.value };
 }

@@ -22,6 +22,7 @@ struct OperationRow<'a> {
     client: u32,
     session: u64,
     sequence: u64,
+    /// The kind of a key-value operation. A request of another model is a `get` if it only reads, and else an `update`.
     op: &'static str,
     key: Key,
     /// The written value.
@@ -45,11 +46,17 @@ struct OperationRow<'a> {
 
 impl<'a> OperationRow<'a> {
     fn new(operation: &'a Operation) -> OperationRow<'a> {
-        let expected = match operation.op {
-            Op::Cas { expected, .. } => expected,
+        let key_value_op = operation.call.is_none().then_some(operation.op);
+        let kind = match key_value_op {
+            Some(op) => op.kind(),
+            None if operation.is_update() => "update",
+            None => "get",
+        };
+        let expected = match key_value_op {
+            Some(Op::Cas { expected, .. }) => expected,
             _ => None,
         };
-        let found = match operation.outcome() {
+        let found = match key_value_op.and(operation.outcome()) {
             Some(Response::Value(found) | Response::Mismatch { found }) => found,
             _ => None,
         };
@@ -60,9 +67,9 @@ impl<'a> OperationRow<'a> {
             client: operation.client,
             session: operation.request_id.session,
             sequence: operation.request_id.sequence,
-            op: operation.op.kind(),
+            op: kind,
             key: operation.key(),
-            value: operation.op.written_value(),
+            value: key_value_op.and_then(|op| op.written_value()),
             expected,
             planned_ns: operation.planned,
             start_ns: operation.start,

@@ -36,11 +36,16 @@ fn eventual_consistency_depends_on_final_reads() {
 
         // Every final read must include an acknowledged add, and may include an indeterminate one.
         expect(VALID, &[read(ALICE, first_add), read(BOB, first_add)]);
+        for adds in [first_add, both_adds] {
+            expect(VALID, &[second_add("info"), read(ALICE, adds), read(BOB, adds)]);
+        }
+        expect(INVALID, &[read(BOB, no_adds), read(ALICE, first_add)]);
+
+        // The final reads must agree.
         expect(
-            VALID,
+            INVALID,
             &[second_add("info"), read(ALICE, both_adds), read(BOB, first_add)],
         );
-        expect(INVALID, &[read(BOB, no_adds), read(ALICE, first_add)]);
 
         // No read may include an add that failed or had not started.
         expect(INVALID, &[second_add("fail"), read(ALICE, both_adds)]);
@@ -54,4 +59,42 @@ fn eventual_consistency_depends_on_final_reads() {
         expect(INCONCLUSIVE, &[read(ALICE, first_add), unanswered_read]);
         expect(INCONCLUSIVE, &[second_add("ok")]);
     }
+}
+
+#[test]
+fn element_that_was_read_must_not_be_lost() {
+    let start = "invoke 0 add 1; ok 0 add 1; invoke 0 add 2; info 0 add 2; invoke 1 read nil; ok 1 read [1 2]";
+    let is_valid_with = |last: &str| {
+        let text = format!("{start}; invoke 1 read nil; ok 1 read {last}");
+        is_valid(&text, ConsistencyModel::Eventual)
+    };
+
+    assert_eq!(is_valid_with("[2 1]"), Some(true));
+    assert_eq!(is_valid_with("[1]"), Some(false));
+}
+
+#[test]
+fn history_without_an_acknowledged_update_is_inconclusive() {
+    let text = "invoke 0 add 1; info 0 add 1; invoke 1 read nil; ok 1 read []";
+    assert_eq!(is_valid(text, ConsistencyModel::Eventual), None);
+}
+
+#[test]
+fn marked_read_is_final_although_its_process_reads_again() {
+    let is_valid_with = |mark: &str| {
+        let history = read(&format!(
+            "{{:type :invoke, :process 0, :f :add, :value 3}}
+             {{:type :ok, :process 0, :f :add, :value 3}}
+             {{:type :invoke, :process 1, :f :read, :value nil{mark}}}
+             {{:type :ok, :process 1, :f :read, :value 0{mark}}}
+             {{:type :invoke, :process 1, :f :read, :value nil}}
+             {{:type :ok, :process 1, :f :read, :value 3}}"
+        ));
+        let model = infer_model(&history).unwrap();
+        let verdicts = model.check(&history, ConsistencyModel::Eventual, SearchBudget::default());
+        validity(&verdicts.unwrap()[0].verdict)
+    };
+
+    assert_eq!(is_valid_with(""), Some(true));
+    assert_eq!(is_valid_with(", :final? true"), Some(false));
 }

@@ -65,11 +65,11 @@ pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> R
     for witness in report.witnesses() {
         // The checker may have ignored each cas that failed without reporting a value. Such a cas writes nothing, so a
         // history that is not linearizable without it is not linearizable with it.
-        let is_relevant = |operation: &Operation| {
+        let is_relevant = |operation: &&Operation| {
             operation.key() == witness.key
                 && (operation.outcome() != Some(Response::Unmatched) || witness.operations.contains(&operation.id))
         };
-        let operations = history.operations.iter().cloned().filter(is_relevant).collect();
+        let operations = history.operations.iter().filter(is_relevant).cloned().collect();
         let columns = ColumnarHistory::from(&History { operations });
 
         if let Err(VerifyError::Invalid(reason)) = verify_witness(&columns, witness) {

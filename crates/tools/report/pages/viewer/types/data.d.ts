@@ -9,7 +9,7 @@ interface TextColumns {
   class: string;
   fields: string;
   label: string;
-  op: "get" | "put" | "delete" | "cas";
+  op: "get" | "put" | "delete" | "cas" | "update";
   reason: DropReason;
   request: string;
   response: string;
