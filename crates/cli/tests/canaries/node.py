@@ -57,12 +57,15 @@ def receive(source, body):
         if store.is_owner:
             emit(dest=source, body=execute_once(source, body))
         else:
-            emit(dest="n1", body={"type": "forward", "client": source, "request": body})
+            emit(dest=nodes[0], body={"type": "forward", "client": source, "request": body})
 
 
 for event in map(json.loads, sys.stdin):
     if event["body"]["type"] == "init":
-        store = Store(event["body"]["node_id"], defect, service, event.get("disk", {}), save)
+        # Maelstrom numbers the nodes from 0, and the store numbers them from 1.
+        nodes = event["body"]["node_ids"]
+        name = f"n{nodes.index(event['body']['node_id']) + 1}"
+        store = Store(name, defect, service, event.get("disk", {}), save)
         if "event" in event:
             store.clock = lambda: event["now_ms"] / 1000
             emit(sync=True)
