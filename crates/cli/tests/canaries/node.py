@@ -16,6 +16,10 @@ def emit(**action):
         print(json.dumps({"src": event["dest"], **action}), flush=True)
 
 
+def lockstep_clock():
+    return event["now_ms"] / 1000
+
+
 def save(key, value):
     emit(save=key, value=value)
 
@@ -67,7 +71,7 @@ for event in map(json.loads, sys.stdin):
         name = f"n{nodes.index(event['body']['node_id']) + 1}"
         store = Store(name, defect, service, event.get("disk", {}), save)
         if "event" in event:
-            store.clock = lambda: event["now_ms"] / 1000
+            store.clock = lockstep_clock
             emit(sync=True)
         else:
             emit(dest=event["src"], body={"type": "init_ok", "in_reply_to": event["body"]["msg_id"]})
