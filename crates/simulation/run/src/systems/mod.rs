@@ -207,12 +207,12 @@ pub struct AttemptResult {
     pub reply: ClientReply,
     /// The hash of the response, for the trace.
     pub hash: u64,
-    /// The response to [`OperationAttempt::call`], if that was acknowledged.
+    /// The response to the call of an operation, if that was acknowledged.
     pub call_reply: Option<Reply>,
 }
 
 impl AttemptResult {
-    /// Creates the result of an [`OperationAttempt::call`] that `node` has acknowledged in `term`. The client's script
+    /// Creates the result of a call that `node` has acknowledged in `term`. The client's script
     /// continues as if its operation had returned `outcome`.
     pub fn from_call_reply(reply: Reply, outcome: Response, node: HostId, term: u64) -> AttemptResult {
         let text = reply.text.as_deref().unwrap_or_default();
