@@ -54,9 +54,11 @@ fn run(command: &str) -> String {
 
 /// Normalizes the parts of the output that vary between runs, such as libtest's warning about slow tests.
 fn normalize(output: &str) -> String {
-    // This executable is in `target/PROFILE/deps/`.
-    let executable = std::env::current_exe().unwrap();
-    let target_dir = executable.ancestors().nth(3).unwrap().display().to_string();
+    let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .parent()
+        .unwrap()
+        .display()
+        .to_string();
 
     let mut lines = Vec::new();
     for line in output.lines() {

@@ -19,6 +19,7 @@ compile_error!(
 );
 
 mod attempt_report;
+mod build_directory;
 mod cluster_layout;
 mod consistency;
 mod coverage_summary;

@@ -1,5 +1,6 @@
 //! Builds the shell command that reproduces a test run.
 
+use crate::build_directory::profile_dir;
 use crate::test_settings::TestSettings;
 use schism_report::shell_quote;
 use std::path::Path;
@@ -92,11 +93,9 @@ fn implied_features<'a>(manifest: &'a toml::Table, feature: &str) -> Option<Vec<
     Some(implied.iter().filter_map(toml::Value::as_str).collect())
 }
 
-/// Returns the flag that selects the profile of a test executable, which cargo writes to `PROFILE/deps`. The flag has a
-/// leading space.
+/// Returns the flag that selects the profile of a test executable. The flag has a leading space.
 fn profile_flag(executable: &Path, is_nextest: bool) -> String {
-    let deps = executable.parent().filter(|dir| dir.ends_with("deps"));
-    match deps.and_then(|deps| deps.parent()?.file_name()?.to_str()) {
+    match profile_dir(executable).and_then(|dir| dir.file_name()?.to_str()) {
         None | Some("debug") => String::new(),
         Some("release") => " --release".to_owned(),
         Some(profile) if is_nextest => format!(" --cargo-profile {profile}"),
@@ -124,15 +123,15 @@ mod tests {
     #[test]
     fn profile_is_derived_from_the_path_of_the_executable() {
         let cargo_flag = |dir: &str| profile_flag(&Path::new(dir).join("chaos-0a1b"), false);
-        assert_eq!(cargo_flag("target/debug/deps"), "");
+        assert_eq!(cargo_flag("target/debug/build/store/0a1b/out"), "");
         assert_eq!(cargo_flag("bin"), "");
-        assert_eq!(cargo_flag("target/ci/deps"), " --profile ci");
+        assert_eq!(cargo_flag("target/ci/build/store/0a1b/out"), " --profile ci");
 
         let nextest_flag = |dir: &str| profile_flag(&Path::new(dir).join("chaos-0a1b"), true);
         assert_eq!(
-            nextest_flag("target/x86_64-unknown-linux-gnu/release/deps"),
+            nextest_flag("target/x86_64-unknown-linux-gnu/release/build/store/0a1b/out"),
             " --release"
         );
-        assert_eq!(nextest_flag("target/ci/deps"), " --cargo-profile ci");
+        assert_eq!(nextest_flag("target/ci/build/store/0a1b/out"), " --cargo-profile ci");
     }
 }

@@ -632,13 +632,3 @@ impl TestDriver {
         Ok(own_files)
     }
 }
-
-/// Returns `target/schism`, located relative to the test executable.
-pub(crate) fn output_dir() -> PathBuf {
-    let executable = std::env::current_exe().unwrap_or_default();
-    let deps = executable
-        .ancestors()
-        .find(|path| path.file_name().is_some_and(|name| name == "deps"));
-    let target = deps.and_then(|deps| deps.parent()?.parent());
-    target.unwrap_or(Path::new("target")).join("schism")
-}

@@ -1,12 +1,13 @@
 //! The functions that `#[schism::test]` calls to run a test.
 
+use crate::build_directory::output_dir;
 use crate::isolated_runner::IsolatedRunner;
 use crate::progress_line::ProgressLine;
 use crate::scripted_cluster::{Cluster, TestReturn};
 use crate::search_runner::SearchRunner;
 use crate::service_adapter::{TestInstance, TestTarget};
 use crate::service_traits::Service;
-use crate::test_driver::{TestDriver, output_dir};
+use crate::test_driver::TestDriver;
 use crate::test_failure::TestFailure;
 use crate::test_settings::{Isolation, REPLAY_VAR, ReplayReport, TestSettings};
 use crate::{failure_report, scripted_run};

@@ -67,7 +67,7 @@ fn runner(system: System) -> InProcessRunner {
 
 /// Runs the test that is named after `source`, and returns the recording of its failure.
 fn record_with_test(source: &str, seed: u64) -> Recording {
-    // Outside of Cargo's `deps` directory, a test writes its files under its working directory.
+    // Outside of Cargo's `build` directory, a test writes its files under its working directory.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let executable = dir.path().join("test.exe");
     std::fs::hard_link(std::env::current_exe().unwrap(), &executable).unwrap();
