@@ -14,11 +14,10 @@ pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
 pub(crate) fn encode_after(prefix: &[u8], value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(CAPACITY);
     bytes.extend_from_slice(prefix);
-    postcard::to_extend(value, bytes).expect("postcard should support every type of the stores")
+    postcard::serialize_with_flavor(value, bytes).expect("postcard should support every type of the stores")
 }
 
 /// Returns `None` if `bytes` is not exactly one `T`.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(value)
+    postcard::from_bytes_exact(bytes).ok()
 }

@@ -6,6 +6,8 @@
 
 use schism_commands::hand_over::{self, OtherSystems};
 use schism_run::System;
+// The crate is empty, and only unifies the features of dependencies.
+use schism_workspace_hack as _;
 use std::process::ExitCode;
 
 /// The systems of `crates/teach/designs`, other than injected bugs. Any other unknown name is reported without a build.

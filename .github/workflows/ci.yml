@@ -17,6 +17,9 @@ jobs:
       FIREFOX: /usr/bin/firefox
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: package.json
       - uses: Swatinem/rust-cache@v2
       - name: Allow user namespaces, which the sandbox and the file system need
         run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0

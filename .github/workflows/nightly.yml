@@ -18,6 +18,9 @@ jobs:
       FIREFOX: /usr/bin/firefox
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: package.json
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
       # Run as root, because some parts install and start servers.

@@ -8,7 +8,6 @@ use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcRequest;
 use schism_trace::EventKind;
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::error::Error;
 use std::future::Future;
 use std::pin::Pin;
@@ -62,7 +61,7 @@ where
                 tokio::select! {
                     biased;
                     () = node.wait_for_storage_failure() => {}
-                    never = forward_election_faults(&host, &*node), if N::HAS_ELECTION_FAULTS => match never {},
+                    never = forward_election_faults(&host, &*node), if N::HAS_ELECTION_FAULTS => never,
                 }
 
                 *current.borrow_mut() = None;
@@ -107,7 +106,7 @@ fn spawn_server<N: SupervisedNode>(host: &Host, current: Rc<RefCell<Option<Rc<N>
 }
 
 /// Passes each election fault to `node`.
-async fn forward_election_faults(host: &Host, node: &impl SupervisedNode) -> Infallible {
+async fn forward_election_faults(host: &Host, node: &impl SupervisedNode) -> ! {
     let mut faults = host.election_faults();
     while let Some(fault) = faults.recv().await {
         node.apply_election_fault(fault).await;

@@ -10,7 +10,6 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::{Rng, TryRng};
 use schism_sim::host::{Host, current_host};
 use schism_trace::time::LocalTime;
-use std::convert::Infallible;
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
@@ -165,17 +164,17 @@ impl SubAssign<Duration> for HostInstant {
 pub struct HostRng(Host);
 
 impl TryRng for HostRng {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         Ok(self.0.with_rng(Rng::next_u32))
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         Ok(self.0.with_rng(Rng::next_u64))
     }
 
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), !> {
         self.0.with_rng(|rng| rng.fill_bytes(bytes));
         Ok(())
     }

@@ -14,7 +14,6 @@ use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::Host;
 use schism_trace::HostId;
-use std::convert::Infallible;
 use std::io;
 use std::rc::Rc;
 
@@ -52,7 +51,7 @@ async fn follow_log<A: Application>(
     run: &Rc<RunState<A>>,
     messages: MessageTable<A>,
     host: &Host,
-) -> Result<Infallible, ReferenceError> {
+) -> Result<!, ReferenceError> {
     let network = Network::new(messages.transport(host.clone()));
     let mut responders = Responders::start(run.members.first().clone(), network).await;
 

@@ -11,7 +11,6 @@ use crate::wal::Wal;
 use crate::{Bug, MEMBERS};
 use schism::prelude::{Host, KeyScope, Role};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -68,7 +67,7 @@ pub struct Node<'a> {
 // Recovery and the event loop.
 impl<'a> Node<'a> {
     /// Recovers a node from its data directory, and runs it until an I/O error occurs.
-    pub async fn run(host: &'a Host, bug: Option<Bug>) -> io::Result<Infallible> {
+    pub async fn run(host: &'a Host, bug: Option<Bug>) -> io::Result<!> {
         let mut node = Node::recover(host, bug).await?;
         let result = node.handle_events().await;
         node.become_follower(None);
@@ -110,7 +109,7 @@ impl<'a> Node<'a> {
         })
     }
 
-    async fn handle_events(&mut self) -> io::Result<Infallible> {
+    async fn handle_events(&mut self) -> io::Result<!> {
         let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 

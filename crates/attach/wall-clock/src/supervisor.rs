@@ -104,7 +104,7 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
 
     let request = serde_json::from_str(&line)?;
     let output = supervise(&request).map_err(RunError::from);
-    let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(&output).map_err(io::Error::other)?;
     io::stdout().lock().write_all(&bytes)?;
     io::stdout().lock().flush()
 }

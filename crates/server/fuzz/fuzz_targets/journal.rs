@@ -59,7 +59,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let records: Vec<u8> = records.iter().flat_map(|record| frame(generation, record)).collect();
     let header = header.unwrap_or([generation, JOURNAL_START, 0, JOURNAL_START + records.len() as u64]);
 
-    let mut bytes = frame(0, &postcard::to_stdvec(&(RaftState::FORMAT, header)).unwrap());
+    let mut bytes = frame(0, &postcard::to_vec(&(RaftState::FORMAT, header)).unwrap());
     bytes.resize(JOURNAL_START as usize, 0);
     bytes.extend(records);
     for (offset, mask) in flips {

@@ -57,7 +57,7 @@ impl Decoder for FrameCodec {
         let Some(bytes) = self.incoming.decode(buffer)? else {
             return Ok(None);
         };
-        let Ok((frame, [])) = postcard::take_from_bytes(&bytes) else {
+        let Ok(frame) = postcard::from_bytes_exact(&bytes) else {
             return Err(invalid_data("a frame is malformed"));
         };
 
@@ -72,7 +72,7 @@ impl Encoder<Frame> for FrameCodec {
     type Error = io::Error;
 
     fn encode(&mut self, frame: Frame, buffer: &mut BytesMut) -> io::Result<()> {
-        let bytes = postcard::to_stdvec(&frame).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(&frame).map_err(io::Error::other)?;
         self.outgoing.encode(Bytes::from(bytes), buffer)
     }
 }

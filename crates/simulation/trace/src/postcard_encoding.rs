@@ -11,21 +11,22 @@ thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// A postcard output buffer. The buffers that postcard provides are slower, because they either start without capacity
-/// or append one byte at a time.
+/// A postcard output buffer. Unlike a plain `Vec`, it appends a single byte without a call to `memcpy`.
 struct Buffer(Vec<u8>);
 
 impl Flavor for Buffer {
     type Output = Vec<u8>;
+    type PushError = !;
+    type FinalizeError = !;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), !> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), !> {
         // Most numbers take one byte.
         match bytes {
             [byte] => self.0.push(*byte),
@@ -34,7 +35,7 @@ impl Flavor for Buffer {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
+    fn finalize(self) -> Result<Vec<u8>, !> {
         Ok(self.0)
     }
 }

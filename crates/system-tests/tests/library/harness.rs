@@ -76,7 +76,7 @@ async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &
         Err(error) => return error.into(),
     };
 
-    write_frame(&mut stream, &postcard::to_stdvec(request).unwrap()).await;
+    write_frame(&mut stream, &postcard::to_vec(request).unwrap()).await;
     let Some(response) = read_frame(&mut stream).await else {
         return CallResult::Unknown;
     };
@@ -93,7 +93,7 @@ async fn serve<Q: DeserializeOwned, R: Serialize>(host: &Host, port: u16, respon
         host.spawn(async move {
             while let Some(request) = read_frame(&mut stream).await {
                 let response = respond(postcard::from_bytes(&request).unwrap()).await;
-                write_frame(&mut stream, &postcard::to_stdvec(&response).unwrap()).await;
+                write_frame(&mut stream, &postcard::to_vec(&response).unwrap()).await;
             }
         });
     }

@@ -122,7 +122,7 @@ impl LeakyCluster {
 
         let ClientRequest { command } = postcard::from_bytes(&incoming.payload).ok()?;
         let reply = self.handle(&host, command).await;
-        postcard::to_stdvec(&reply).ok()
+        postcard::to_vec(&reply).ok()
     }
 
     async fn handle(&self, host: &Host, command: Command) -> ClientReply {
@@ -136,7 +136,7 @@ impl LeakyCluster {
         // These messages carry the possibly nondeterministic value into the trace. Their replies do not matter.
         for peer in self.peers() {
             let leaked = self.leaked_value().await;
-            let payload = postcard::to_stdvec(&(command, leaked)).unwrap();
+            let payload = postcard::to_vec(&(command, leaked)).unwrap();
             let transport = host.transport();
             host.spawn(async move {
                 let timeout = Duration::from_millis(200);

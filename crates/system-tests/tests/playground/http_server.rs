@@ -36,7 +36,7 @@ fn with_backend<F: Future>(backend: &Backend, queue: &Arc<RequestQueue>, client:
         let phone_routes = student_router(backend.clone(), PHONE);
         let client = timeout(Duration::from_secs(60), client(port));
         tokio::select! {
-            never = serve(listener, backend.clone(), Arc::clone(queue), "", phone_routes) => match never {},
+            never = serve(listener, backend.clone(), Arc::clone(queue), "", phone_routes) => never,
             result = client => result.expect("the server responds within a minute"),
         }
     })

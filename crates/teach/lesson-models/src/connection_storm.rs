@@ -528,7 +528,7 @@ impl Sim {
 
     /// Samples the server's queues periodically.
     async fn sample_queues(self: Rc<Self>, host: Host, tcp: TcpHandle) {
-        for number in 0.. {
+        for number in 0..u32::MAX {
             sleep_until(
                 &host,
                 time_from_secs(STORM_START_S + f64::from(number) * SAMPLE_INTERVAL_S),

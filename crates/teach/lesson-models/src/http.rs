@@ -11,7 +11,6 @@ use hyper_util::rt::TokioIo;
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::link_model::ConnectionId;
 use schism_trace::HostId;
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::rc::Rc;
@@ -76,7 +75,7 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Ht
                 let pending_response = request_tracing::handle_in_context(&task_host, &call_key, || async move {
                     handler(&server, path).await
                 });
-                async move { Ok::<_, Infallible>(pending_response.await.into_hyper()) }
+                async move { Ok::<_, !>(pending_response.await.into_hyper()) }
             });
 
         // The `Date` header would expose the real time.

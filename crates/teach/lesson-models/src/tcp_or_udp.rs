@@ -438,7 +438,8 @@ impl Sim {
             .expect("the stream's port is free");
         loop {
             let datagram = socket.receive().await;
-            for frame in datagram.bytes.chunks_exact(FRAME_BYTES) {
+            let (frames, _) = datagram.bytes.as_chunks::<FRAME_BYTES>();
+            for frame in frames {
                 let number = frame[..SEQUENCE_BYTES].try_into().map_or(0, u32::from_be_bytes);
                 self.record_arrival(&host, stream, number as usize);
             }

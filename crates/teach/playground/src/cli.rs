@@ -152,8 +152,7 @@ impl PlaygroundArgs {
         ServerAddresses { address, class: None }.print(site_url, terminal);
 
         let queue = RequestQueue::new(self.jobs.count());
-        let never = serve(listener, backend, queue, site_url, Router::new()).await;
-        match never {}
+        serve(listener, backend, queue, site_url, Router::new()).await
     }
 
     async fn serve_class(
@@ -192,8 +191,8 @@ impl PlaygroundArgs {
 
         let queue = RequestQueue::new(self.jobs.count());
         tokio::select! {
-            never = serve(teacher_listener, backend, queue, &routes.site_url, routes.teacher) => match never {},
-            never = serve_with_limits(phone_listener, routes.phones, &CONNECTION_LIMITS) => match never {},
+            never = serve(teacher_listener, backend, queue, &routes.site_url, routes.teacher) => never,
+            never = serve_with_limits(phone_listener, routes.phones, &CONNECTION_LIMITS) => never,
         }
     }
 

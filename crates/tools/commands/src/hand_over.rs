@@ -144,7 +144,7 @@ pub fn hand_over(executable: Executable) -> ! {
     process::exit(status as i32)
 }
 
-fn exec(path: &Path) -> Result<std::convert::Infallible, CliError> {
+fn exec(path: &Path) -> Result<!, CliError> {
     let mut command = process::Command::new(path);
     command.args(std::env::args_os().skip(1));
 

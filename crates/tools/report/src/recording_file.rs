@@ -9,6 +9,7 @@ use super::atomic_file::write_atomic;
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
+use postcard::de_flavors::Flavor;
 use schism_run::CompletedRun;
 use schism_scenario::Recording;
 use schism_trace::{Event, MAX_EVENTS, Trace, rng};
@@ -129,7 +130,7 @@ pub fn encode_trace(trace: &Trace, build: &str) -> Vec<u8> {
         nodes: trace.nodes as u32,
         events: trace.events.clone(),
     };
-    let uncompressed = postcard::to_stdvec(&encoded).expect("every event should serialize with postcard");
+    let uncompressed = postcard::to_vec(&encoded).expect("every event should serialize with postcard");
 
     let mut encoder = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
     encoder.write_all(&uncompressed).expect("writing to a Vec cannot fail");
@@ -148,7 +149,11 @@ pub fn decode_trace(mut file: impl Read) -> Option<RecordedTrace> {
 
     let mut uncompressed = BufReader::new(ZlibDecoder::new(BufReader::new(file)));
     let mut string_buffer = vec![0; MAX_STRING_BYTES];
-    let (encoded, _) = postcard::from_io::<EncodedTrace, _>((&mut uncompressed, &mut string_buffer)).ok()?;
+    let input = StreamInput {
+        reader: &mut uncompressed,
+        string_buffer: &mut string_buffer,
+    };
+    let encoded = EncodedTrace::deserialize(&mut postcard::Deserializer::from_flavor(input)).ok()?;
 
     // Read to the end so that the decoder verifies the checksum.
     let trailing_bytes = uncompressed.read(&mut [0]).ok()?;
@@ -166,6 +171,37 @@ pub fn decode_trace(mut file: impl Read) -> Option<RecordedTrace> {
         build: encoded.build,
         trace,
     })
+}
+
+/// A source of postcard data that is not in memory. postcard itself reads only slices.
+struct StreamInput<'de, R> {
+    reader: R,
+    /// The unused part of the memory from which strings are borrowed.
+    string_buffer: &'de mut [u8],
+}
+
+impl<'de, R: Read> Flavor<'de> for StreamInput<'de, R> {
+    type Remainder = ();
+    type PopError = io::Error;
+    type FinalizeError = !;
+
+    fn pop(&mut self) -> io::Result<u8> {
+        let mut byte = [0];
+        self.reader.read_exact(&mut byte)?;
+        Ok(byte[0])
+    }
+
+    fn try_take_n(&mut self, length: usize) -> io::Result<&'de [u8]> {
+        let Some(bytes) = self.string_buffer.split_off_mut(..length) else {
+            return Err(io::Error::other("the strings are too long"));
+        };
+        self.reader.read_exact(bytes)?;
+        Ok(bytes)
+    }
+
+    fn finalize(self) -> Result<(), !> {
+        Ok(())
+    }
 }
 
 /// Deserializes a list, failing as soon as it exceeds `MAX` elements.
@@ -202,9 +238,9 @@ mod tests {
 
     #[test]
     fn oversized_list_is_rejected() {
-        let list = postcard::to_stdvec(&vec![7_u8; 4]).unwrap();
+        let list = postcard::to_vec(&vec![7_u8; 4]).unwrap();
         let read = |bytes: &[u8]| deserialize_bounded::<_, u8, 4>(&mut postcard::Deserializer::from_bytes(bytes));
         assert_eq!(read(&list), Ok(vec![7; 4]));
-        assert!(read(&postcard::to_stdvec(&vec![7_u8; 5]).unwrap()).is_err());
+        assert!(read(&postcard::to_vec(&vec![7_u8; 5]).unwrap()).is_err());
     }
 }

@@ -51,8 +51,8 @@ pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64>
 pub fn read(dir: &Path, key: u64) -> io::Result<Vec<u64>> {
     let path = dir.join(format!("{key}.log"));
     let bytes = if path.exists() { fs::read(path)? } else { Vec::new() };
-    let records = bytes.chunks_exact(RECORD_SIZE);
-    Ok(records.map(|record| number_at(record, 0)).collect())
+    let (records, _) = bytes.as_chunks::<RECORD_SIZE>();
+    Ok(records.iter().map(|record| number_at(record, 0)).collect())
 }
 
 /// Replaces each log with a durable copy that ends before its first torn record. Syncing the log again would not be
@@ -65,8 +65,8 @@ fn recover(dir: &Path) -> io::Result<()> {
     let copy = dir.join("copy");
     for path in paths.iter().filter(|path| **path != copy) {
         let bytes = fs::read(path)?;
-        let records = bytes.chunks_exact(RECORD_SIZE);
-        let intact_count = records.take_while(|record| is_intact(record)).count();
+        let (records, _) = bytes.as_chunks::<RECORD_SIZE>();
+        let intact_count = records.iter().take_while(|record| is_intact(*record)).count();
 
         let mut log = File::create(&copy)?;
         log.write_all(&bytes[..intact_count * RECORD_SIZE])?;

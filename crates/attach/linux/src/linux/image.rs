@@ -59,7 +59,8 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
 
 /// Returns the value of an entry of the auxiliary vector. See getauxval(3).
 fn auxiliary_value(auxv: &[u8], wanted: u64) -> Option<u64> {
-    let mut entries = auxv.chunks_exact(16).map(bytemuck::pod_read_unaligned::<[u64; 2]>);
+    let (entries, _) = auxv.as_chunks();
+    let mut entries = entries.iter().copied().map(bytemuck::cast::<[u8; 16], [u64; 2]>);
     entries.find(|[key, _]| *key == wanted).map(|[_, value]| value)
 }
 

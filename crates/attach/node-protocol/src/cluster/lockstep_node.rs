@@ -15,7 +15,6 @@ use schism_sim::network::sim_network::MessageMeta;
 use schism_trace::time::LocalTime;
 use schism_trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -151,7 +150,7 @@ async fn run_process(cluster: &SharedState, host: &Host, child: LockstepChild, m
 }
 
 impl RunningNode<'_> {
-    async fn event_loop(&mut self) -> Result<Infallible, StopReason> {
+    async fn event_loop(&mut self) -> Result<!, StopReason> {
         let init = self.init_event();
         self.handle(&init, None).await?;
 

@@ -19,7 +19,6 @@ use litemap::LiteMap;
 use schism_trace::HostId;
 use schism_trace::time::{DurationExt, TrueTime};
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -252,7 +251,7 @@ impl UdpNetwork {
         Err(error.into())
     }
 
-    async fn send(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+    async fn send(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<!> {
         loop {
             let (to, datagram) = host.network().next_datagram(host.id(), self.tick).await;
             self.max_datagram.set(self.max_datagram.get().max(datagram.len()));
@@ -262,7 +261,7 @@ impl UdpNetwork {
         }
     }
 
-    async fn receive(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+    async fn receive(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<!> {
         let mut buffer = Vec::new();
         loop {
             socket.readable().await?;

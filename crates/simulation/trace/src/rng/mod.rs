@@ -28,12 +28,12 @@ pub fn stream(seed: u64, name: &str) -> RngStream {
 /// Panics if `parts` has more than eight elements.
 pub fn hash(seed: u64, parts: &[u64]) -> u64 {
     // Fixed-size buffer: no caller hashes more than eight words, and the hot path must not allocate.
-    let mut bytes = [0u8; 64];
+    let mut bytes = [[0u8; 8]; 8];
     assert!(parts.len() <= 8, "rng::hash takes at most 8 words");
-    for (chunk, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        chunk.copy_from_slice(&part.to_le_bytes());
+    for (chunk, part) in bytes.iter_mut().zip(parts) {
+        *chunk = part.to_le_bytes();
     }
-    xxh3::xxh3_64_with_seed(&bytes[..parts.len() * 8], seed)
+    xxh3::xxh3_64_with_seed(bytes[..parts.len()].as_flattened(), seed)
 }
 
 /// Hashes raw bytes with `seed`.

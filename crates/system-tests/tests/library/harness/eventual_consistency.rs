@@ -123,7 +123,7 @@ where
             tokio::select! {
                 _ = timer.tick() => {
                     let updates = self.updates_to_send(&host, &mut sent);
-                    let message = postcard::to_stdvec(&updates).unwrap();
+                    let message = postcard::to_vec(&updates).unwrap();
                     for node in host.nodes().into_iter().filter(|node| node != host.name()) {
                         peers.send_to(&message, (node, GOSSIP_PORT)).await.unwrap();
                     }
@@ -135,7 +135,7 @@ where
                 Ok((_, client)) = clients.recv_from(&mut request) => {
                     let op = postcard::from_bytes(&request).unwrap();
                     let response = self.with_updates(&host, |updates| self.handle(&host, op, updates));
-                    clients.send_to(&postcard::to_stdvec(&response).unwrap(), client).await.unwrap();
+                    clients.send_to(&postcard::to_vec(&response).unwrap(), client).await.unwrap();
                 }
             }
         }
@@ -147,7 +147,7 @@ where
         }
 
         let socket = UdpSocket::bind("0.0.0.0:0").await.unwrap();
-        let request = postcard::to_stdvec(call.op).unwrap();
+        let request = postcard::to_vec(call.op).unwrap();
         socket.send_to(&request, (call.node, CLIENT_PORT)).await.unwrap();
 
         let mut response = vec![0; 4096];

@@ -132,7 +132,7 @@ enum RpcResponse {
 
 /// Sends one request and waits for its response.
 async fn exchange(stream: &mut Stream, request: &RpcRequest) -> Option<RpcResponse> {
-    write_frame(stream, &postcard::to_stdvec(request).unwrap()).await?;
+    write_frame(stream, &postcard::to_vec(request).unwrap()).await?;
     let response = read_frame(stream).await?;
     Some(postcard::from_bytes(&response).unwrap())
 }

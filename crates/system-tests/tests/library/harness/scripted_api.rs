@@ -83,7 +83,7 @@ impl Log {
                 postcard::from_bytes(&request).unwrap()
             };
 
-            write_frame(&mut stream, &postcard::to_stdvec(&log).unwrap()).await;
+            write_frame(&mut stream, &postcard::to_vec(&log).unwrap()).await;
             self.entries.lock().unwrap().insert(host.name().to_owned(), log);
         }
     }
@@ -93,7 +93,7 @@ impl Log {
         for peer in ["n2", "n3"] {
             let replication = async {
                 let mut stream = host.connect(peer, REPLICATION_PORT).await.ok()?;
-                write_frame(&mut stream, &postcard::to_stdvec(log).unwrap()).await?;
+                write_frame(&mut stream, &postcard::to_vec(log).unwrap()).await?;
                 read_frame(&mut stream).await
             };
             if let Ok(Some(_)) = tokio::time::timeout(Duration::from_millis(100), replication).await {

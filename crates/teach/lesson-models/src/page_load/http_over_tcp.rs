@@ -12,7 +12,6 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use schism_sim::host::Host;
 use schism_sim::network::stream::Stream;
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -31,9 +30,9 @@ struct ChunkedBody {
 
 impl Body for ChunkedBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         if self.remaining == 0 {
             return Poll::Ready(None);
         }
@@ -102,7 +101,7 @@ async fn serve_connection<F>(
         let remaining = page_config.packets_per_resource;
         async move {
             preparation.await;
-            Ok::<_, Infallible>(Response::new(ChunkedBody { chunk, remaining }))
+            Ok::<_, !>(Response::new(ChunkedBody { chunk, remaining }))
         }
     });
 

@@ -32,7 +32,6 @@ use hyper_util::service::TowerToHyperService;
 use schism_report::html_page;
 use static_files::{INDEX, STATIC_FILES};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +80,7 @@ pub async fn serve(
     queue: Arc<RequestQueue>,
     site_url: &str,
     extra_routes: Router,
-) -> Infallible {
+) -> ! {
     let endpoint = EngineEndpoint {
         backend,
         audience: Audience::Local,
@@ -140,7 +139,7 @@ impl OpenConnections {
 
 /// Serves `router` on `listener` within `limits`, with one request per connection. Adds the client's [`IpAddr`] to each
 /// request's extensions. Never returns.
-pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, limits: &ConnectionLimits) -> Infallible {
+pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, limits: &ConnectionLimits) -> ! {
     let permits = Arc::new(Semaphore::new(limits.max_total));
     let mut tasks = JoinSet::new();
     let mut open = OpenConnections::default();

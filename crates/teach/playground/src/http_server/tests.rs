@@ -41,7 +41,7 @@ fn with_router<F: Future>(router: Router, limits: &ConnectionLimits, client: imp
         let port = listener.local_addr().unwrap().port();
         let client = timeout(Duration::from_secs(60), client(port));
         tokio::select! {
-            never = serve_with_limits(listener, router, limits) => match never {},
+            never = serve_with_limits(listener, router, limits) => never,
             result = client => result.expect("the server responds within a minute"),
         }
     })
