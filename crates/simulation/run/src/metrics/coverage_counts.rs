@@ -104,7 +104,7 @@ impl<'a> CoverageTracker<'a> {
     }
 
     fn is_leader(&self, host: HostId) -> bool {
-        self.inferred_leader == Some(host) || last_led_scope(self.cluster.node(host)).is_some()
+        self.inferred_leader == Some(host) || self.cluster.node(host).is_leader()
     }
 
     fn leaders(&self) -> impl Iterator<Item = (HostId, &NodeState)> {
@@ -257,7 +257,7 @@ impl<'a> CoverageTracker<'a> {
 
     fn on_election(&mut self, host: HostId, scope: KeyScope) {
         let node = self.cluster.node(host);
-        let leads_scope = |node: &NodeState| last_led_scope(node) == Some(scope);
+        let leads_scope = |node: &NodeState| node.role_in(scope) == Some(Role::Leader);
         if leads_scope(node) {
             return;
         }
@@ -361,14 +361,46 @@ impl<'a> CoverageTracker<'a> {
     }
 }
 
-/// Returns the keys of the node's last report, if it claims to lead them. A node that has given up one shard therefore
-/// counts as a leader only after its next claim, even if it still leads another.
-fn last_led_scope(node: &NodeState) -> Option<KeyScope> {
-    let claim = node.process.roles.last()?;
-    (claim.role == Role::Leader).then_some(claim.scope)
-}
-
 /// Returns the term of the node's vote, which it saves before it acts in that term.
 fn saved_term(node: &NodeState) -> u64 {
     node.vote.map_or(0, |vote| vote.term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::RunPlan;
+    use schism_trace::time::ScenarioTime;
+
+    #[test]
+    fn node_that_gives_up_one_shard_still_leads_the_other() {
+        let report = |role, shard| EventKind::Role {
+            role,
+            scope: KeyScope::Shard(shard),
+            term: 1,
+        };
+        let events = [
+            (HostId(1), report(Role::Leader, 0)),
+            (HostId(1), report(Role::Leader, 1)),
+            (HostId(1), report(Role::Follower, 1)),
+            (HostId(2), report(Role::Leader, 0)),
+            (HostId(1), EventKind::Crash),
+        ];
+        let events = (0..).zip(events).map(|(seq, (host, kind))| Event {
+            time: ScenarioTime::from_millis(seq.into()),
+            host,
+            seq,
+            kind,
+        });
+        let trace = Trace {
+            nodes: 5,
+            events: events.collect(),
+            ..Trace::default()
+        };
+        let spec = schism_scenario::load("split-brain").unwrap().generate(0).unwrap();
+
+        let counts = count_coverage_points(&RunPlan::new(&spec).spec, &trace, &History::default());
+        assert_eq!(counts[&CoveragePoint::TwoLeadersAtOnce], 1);
+        assert_eq!(counts[&CoveragePoint::LeaderCrashed], 1);
+    }
 }
