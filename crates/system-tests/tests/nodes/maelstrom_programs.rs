@@ -3,6 +3,7 @@
 use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
 use schism_checks::{CheckName, Verdict};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
+use schism_report::explanation::Explanation;
 use schism_run::{CompletedRun, RunOptions, RunOutcome, run};
 use schism_trace::{EventKind, HostId};
 use std::fs::{self, Permissions};
@@ -301,4 +302,15 @@ fn first_read_after_the_quiet_period_counts() {
         run.outcome.violations[0].certificate.to_string(),
         "the replicas did not converge: the final reads at n1 and n2 differ; at n2, the acknowledged add of 1 is missing"
     );
+}
+
+#[test]
+fn explanation_shortens_long_reads_and_omits_terms() {
+    let unreplicated = READ_REPAIR.replace(r#"send(node, type="pull")"#, "pass");
+    let run = Project::new("python3", &unreplicated, THREE_NODES).run(NodeService::GSet);
+
+    let steps = Explanation::from_run(&run).unwrap().steps;
+    let texts: Vec<&str> = steps.iter().map(|step| step.text.as_str()).collect();
+    assert!(texts.contains(&"acknowledges probe read"), "{texts:?}");
+    assert!(texts.iter().any(|text| text.contains("...")), "{texts:?}");
 }

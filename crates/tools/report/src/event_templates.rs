@@ -66,6 +66,8 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::ApplyEntry { command: Some(_), .. } => concat!("applies ", entry!("at"), ": {command:command}"),
         EventKind::Apply { entry: None, .. } => "applies {request_id:command}",
         EventKind::Apply { entry: Some(_), .. } => "applies {request_id:command} from entry {entry.index}",
+        // A system without terms reports 0.
+        EventKind::Acknowledge { term: 0, .. } => "acknowledges {request_id:command}",
         EventKind::Acknowledge { .. } => "acknowledges {request_id:command} in term {term}",
         EventKind::SnapshotBuilt { upto: None, .. } => "builds an empty snapshot",
         EventKind::SnapshotBuilt { upto: Some(_), .. } => concat!("builds a snapshot up to ", entry!("upto")),

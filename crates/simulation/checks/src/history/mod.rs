@@ -4,10 +4,12 @@
 //! and `info` (may take effect at any time after its invocation, or never). This module is independent of systems,
 //! networks and faults.
 
+mod abbreviation;
 mod call;
 pub mod columnar;
 pub mod text_escaping;
 
+pub use abbreviation::abbreviate;
 pub use call::{Access, Call, ModelValue, Progress, Reply};
 pub use columnar::ColumnarHistory;
 

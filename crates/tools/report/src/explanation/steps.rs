@@ -8,7 +8,7 @@ use crate::event_format::describe_event_with;
 use crate::terminal_style::pluralize;
 use schism_checks::format_seconds;
 use schism_checks::history::columnar::MAX_TIME;
-use schism_checks::history::{Operation, OperationStatus};
+use schism_checks::history::{Operation, OperationStatus, abbreviate};
 use schism_run::cluster_state::ClusterState;
 use schism_run::metrics::fault_spans::fault_spans;
 use schism_trace::kv::{Key, RequestId, Value};
@@ -466,7 +466,7 @@ impl ViolationContext<'_> {
     /// Describes the result of `operation`, with the node that acknowledged it or else received its last attempt.
     fn describe_result(&self, operation: &Operation) -> String {
         let result = match operation.describe_response() {
-            Some(response) => format!("{response:.200}"),
+            Some(response) => abbreviate(response),
             None if operation.status == OperationStatus::Fail => "refused".to_owned(),
             None => return "outcome unknown".to_owned(),
         };

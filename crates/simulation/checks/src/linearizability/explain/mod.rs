@@ -11,8 +11,8 @@ pub use svg_timeline::{linearization_svg, witness_svg};
 pub use text_timeline::{TimelineDetail, linearization_timeline, timeline_operation_ids, witness_timeline};
 
 use super::violation_witness::{ChainLifetime, RequiredDelete, WitnessReason};
-use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, INITIAL_CLIENT, OperationRow, RegisterCall};
+use crate::history::{ColumnarHistory, abbreviate};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 use tiny_sort::stable::sort;
@@ -65,20 +65,6 @@ fn format_operation(columns: &ColumnarHistory, row: &OperationRow) -> String {
         }
         RegisterCall::Append(text) => format!("append {key} {}", value(Some(text))),
     }
-}
-
-/// Omits the middle of a long value, because every line of a timeline is as wide as the widest operation.
-fn abbreviate(value: String) -> String {
-    const HEAD_CHARS: usize = 10;
-    const TAIL_CHARS: usize = 27;
-    let characters: Vec<char> = value.chars().collect();
-    if characters.len() <= HEAD_CHARS + "...".len() + TAIL_CHARS {
-        return value;
-    }
-
-    let head: String = characters[..HEAD_CHARS].iter().collect();
-    let tail: String = characters[characters.len() - TAIL_CHARS..].iter().collect();
-    format!("{head}...{tail}")
 }
 
 struct Explainer<'a> {
@@ -520,15 +506,6 @@ mod tests {
         assert_eq!(format_time(ScenarioTime::from_nanos(4_210_000_999)), "4.210 s");
         assert_eq!(format_time(ScenarioTime::from_nanos(4_210_001_000)), "4.210001 s");
         assert_eq!(format_time(ScenarioTime::NEVER), "never");
-    }
-
-    #[test]
-    fn long_value_keeps_its_start_and_end() {
-        assert_eq!(abbreviate("é".repeat(40)), "é".repeat(40));
-        assert_eq!(
-            abbreviate(format!("<{}>", "é".repeat(39))),
-            format!("<{}...{}>", "é".repeat(9), "é".repeat(26))
-        );
     }
 
     #[test]
