@@ -229,7 +229,9 @@ impl ConvergentModel for PnCounter {
 
         history.iter().enumerate().find_map(|(index, call)| {
             let read = &call.invocation;
-            let response = read.ret.filter(|_| *read.op == PnCounterOp::Read)?;
+            let (PnCounterOp::Read, Some(response)) = (read.op, read.ret) else {
+                return None;
+            };
             let invoked = history.partition_point(|other| other.invocation.start <= read.end);
 
             let total = response.ok_or(ReadError::NoTotal);

@@ -175,7 +175,7 @@ fn list_updates<'a, M: Model + ?Sized>(
         } = call.invocation;
         updates.push(Update {
             op,
-            response: ret.filter(|_| end < converged_at),
+            response: if end < converged_at { ret } else { None },
             node: call.node,
             start,
             end,

@@ -199,10 +199,13 @@ fn check_eventual_consistency<M: WorkloadModel + ConvergentModel>(
         let mut calls = Vec::new();
         for operation in operations {
             // A retried update may have been applied by several nodes.
-            let only_acknowledger = operation.acknowledger().filter(|_| operation.attempts == 1);
+            let only_node = match operation.acknowledger() {
+                Some(by) if operation.attempts == 1 => Some(by.node),
+                _ => None,
+            };
             calls.push(ReplicaCall {
                 invocation: to_invocation::<M>(operation),
-                node: only_acknowledger.map(|by| by.node),
+                node: only_node,
                 is_final_read: input.final_reads.contains_key(&operation.id),
             });
         }

@@ -33,8 +33,11 @@ impl CallMessages {
 
     /// Returns the body of the request for `call`.
     pub(crate) fn encode(&self, call: &Call) -> Value {
-        let renamed = self.update_type.filter(|_| call.access == Access::Update);
-        let mut body = json!({ "type": renamed.unwrap_or(&call.kind) });
+        let message_type = match self.update_type {
+            Some(update_type) if call.access == Access::Update => update_type,
+            _ => &call.kind,
+        };
+        let mut body = json!({ "type": message_type });
         if let Some(argument) = call.argument_json() {
             body[self.argument_field] = argument;
         }

@@ -242,7 +242,10 @@ fn is_in_snapshot(node: &NodeState, index: u64) -> bool {
 
 /// Returns the entry at `index`, unless a snapshot has replaced it.
 fn stored_entry(node: &NodeState, index: u64) -> Option<&ReportedEntry> {
-    node.entry(index).filter(|_| !is_in_snapshot(node, index))
+    if is_in_snapshot(node, index) {
+        return None;
+    }
+    node.entry(index)
 }
 
 fn describe_disk(node: &NodeColumn) -> Option<String> {
