@@ -29,7 +29,11 @@ where
     let mut is_decided = true;
     for indices in group_by_key(model, history) {
         let calls: Vec<Call<M>> = indices.iter().map(|index| history[*index].clone()).collect();
-        match check_key(model, &calls, budget) {
+        let texts = |index: usize| OperationTexts {
+            request: format!("{:?}", calls[index].op),
+            response: calls[index].ret.as_ref().map(|ret| format!("{ret:?}")),
+        };
+        match check_key(model, &calls, budget, &texts) {
             KeyOutcome::Valid => {}
             KeyOutcome::BudgetExhausted => is_decided = false,
             KeyOutcome::Invalid(mut evidence) => {
@@ -63,16 +67,28 @@ fn group_by_key<M: Model>(model: &M, history: &[Call<M>]) -> Vec<Vec<usize>> {
         .collect()
 }
 
-enum KeyOutcome {
+/// The request and the response of an operation, as an explanation shows them.
+pub(crate) struct OperationTexts {
+    pub request: String,
+    pub response: Option<String>,
+}
+
+pub(crate) enum KeyOutcome {
     Valid,
     Invalid(ViolationEvidence),
     BudgetExhausted,
 }
 
-/// Checks the operations on one key with the model's specialized checker, or else with the search.
-fn check_key<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> KeyOutcome
+/// Checks the operations on one key with the model's specialized checker, or else with the search. `calls` are in order of
+/// invocation, and `texts` takes an index into them.
+pub(crate) fn check_key<M>(
+    model: &M,
+    calls: &[Call<M>],
+    budget: SearchBudget,
+    texts: &dyn Fn(usize) -> OperationTexts,
+) -> KeyOutcome
 where
-    M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
+    M: Model<Op: Clone, Ret: Clone>,
 {
     let borrowed: Vec<_> = calls.iter().map(Invocation::as_ref).collect();
     match model.fast_check(&borrowed, budget) {
@@ -80,7 +96,7 @@ where
         Some(ModelVerdict::Invalid(mut evidence)) if !evidence.is_empty() => KeyOutcome::Invalid(evidence.remove(0)),
         _ => match is_linearizable(model, calls, budget) {
             Some(true) => KeyOutcome::Valid,
-            Some(false) => KeyOutcome::Invalid(explain(model, calls, budget)),
+            Some(false) => KeyOutcome::Invalid(explain(model, calls, budget, texts)),
             None => KeyOutcome::BudgetExhausted,
         },
     }
@@ -88,10 +104,16 @@ where
 
 /// Builds the evidence for a violation. The evidence names the first response that cannot be linearized and the earlier
 /// responses that contradict it.
-fn explain<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> ViolationEvidence
+fn explain<M>(
+    model: &M,
+    calls: &[Call<M>],
+    budget: SearchBudget,
+    texts: &dyn Fn(usize) -> OperationTexts,
+) -> ViolationEvidence
 where
-    M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
+    M: Model<Op: Clone, Ret: Clone>,
 {
+    let describe = |index: usize| describe_operation(&calls[index], texts(index));
     let mut prefix = shortest_invalid_prefix(model, calls, budget);
     let mut responses: Vec<usize> = (0..prefix.len()).filter(|index| prefix[*index].ret.is_some()).collect();
     sort_by_key(&mut responses, |index| Reverse(prefix[*index].end));
@@ -102,8 +124,8 @@ where
 
     let conflicting = find_conflicting_responses(model, &mut prefix, earlier, budget);
     let context = if !conflicting.is_empty() {
-        let others: Vec<String> = conflicting.iter().map(|index| describe(&calls[*index])).collect();
-        format!("which is inconsistent with {}", others.join(", or with "))
+        let others: Vec<String> = conflicting.iter().copied().map(describe).collect();
+        format!("although {}", others.join(" and "))
     } else if prefix.len() == 1 {
         "which is impossible in the initial state".to_owned()
     } else {
@@ -113,7 +135,7 @@ where
 
     let mut operations = conflicting;
     operations.push(illegal);
-    ViolationEvidence::new(format!("{}, {context}", describe(&calls[illegal])), &operations)
+    ViolationEvidence::new(format!("{}, {context}", describe(illegal)), &operations)
 }
 
 /// Returns a few of the responses in `newest_first`, oldest first, without any one of which `prefix` is linearizable.
@@ -163,8 +185,12 @@ fn known_at<Op: Clone, Ret: Clone>(calls: &[Invocation<Op, Ret>], instant: Scena
 }
 
 /// Describes an operation, for example `client 0's Add(6) returned Some(12) at 0.414 s`.
-fn describe<Op: Debug, Ret: Debug>(call: &Invocation<Op, Ret>) -> String {
-    let Invocation { client, op, ret, .. } = call;
-    let response = ret.as_ref().map_or(String::new(), |ret| format!(" returned {ret:?}"));
-    format!("client {client}'s {op:?}{response} at {}", format_seconds(call.end))
+fn describe_operation<Op, Ret>(call: &Invocation<Op, Ret>, texts: OperationTexts) -> String {
+    let OperationTexts { request, response } = texts;
+    let response = response.map_or(String::new(), |response| format!(" returned {response}"));
+    format!(
+        "client {}'s {request}{response} at {}",
+        call.client,
+        format_seconds(call.end)
+    )
 }

@@ -1,12 +1,13 @@
 //! The workload of any [`WorkloadModel`].
 
 use super::WorkloadModel;
+use crate::models::check_typed_history::{KeyOutcome, OperationTexts, check_key};
 use crate::models::eventual_consistency::{self, Anomaly};
 use crate::models::{ConvergentModel, ReplicaCall};
 use schism_checks::history::{Call, History, ModelValue, Operation, OperationStatus, Progress, Reply};
 use schism_checks::linearizability::verify::{CertificateError, verify_model_violation};
 use schism_checks::workload::{FinalReads, HistoryInput, HistoryReport, ScriptedOperation, Workload};
-use schism_checks::{Certificate, CheckName, Invocation, ModelVerdict, Violation};
+use schism_checks::{Certificate, CheckName, Invocation, Violation};
 use schism_trace::kv::{Key, Op};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -168,16 +169,19 @@ fn check_linearizability<M: WorkloadModel>(
             .map(|call| call.with_call(call.op.clone(), call.ret.cloned()))
             .collect();
 
-        match crate::check(model, &calls, input.budget) {
-            ModelVerdict::Valid => {}
-            ModelVerdict::Inconclusive(_) => is_decided = false,
-            ModelVerdict::Invalid(evidence) => {
+        let texts = |index: usize| OperationTexts {
+            request: operations[index].describe_request(),
+            response: operations[index].describe_response(),
+        };
+
+        match check_key(model, &calls, input.budget, &texts) {
+            KeyOutcome::Valid => {}
+            KeyOutcome::BudgetExhausted => is_decided = false,
+            KeyOutcome::Invalid(witness) => {
                 report.non_linearizable_keys.insert(operations[0].key());
-                for witness in evidence {
-                    verify_model_violation(model, &calls, &witness)?;
-                    let violation = witness.into_violation(CheckName::Linearizability, operations);
-                    report.violations.push(violation);
-                }
+                verify_model_violation(model, &calls, &witness)?;
+                let violation = witness.into_violation(CheckName::Linearizability, operations);
+                report.violations.push(violation);
             }
         }
     }

@@ -3,13 +3,13 @@
 //! The reference shares no code with the models. It tries every order, or for eventual consistency every subset, of a few
 //! operations.
 
-use super::{JsonWorkload, ModelWorkload, WORKLOADS};
+use super::{JsonWorkload, ModelWorkload, NamedWorkload, WORKLOADS};
 use crate::models::KeyValue;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proptest::test_runner::{Config, TestRunner};
+use proptest::test_runner::{Config, RngSeed, TestRunner, contextualize_config};
 use schism_checks::history::{Acknowledger, History, Operation, OperationStatus};
-use schism_checks::workload::{HistoryInput, LastCalls, Workload};
+use schism_checks::workload::{HistoryInput, HistoryReport, LastCalls, Workload};
 use schism_checks::{OperationNames, SearchBudget};
 use schism_trace::kv::{Key, Op, Response};
 use schism_trace::time::ScenarioTime;
@@ -18,9 +18,9 @@ use serde_json::{Value as Json, json};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-const CASES: u32 = 1000;
-/// The least share of the cases that must have each verdict, as a divisor.
-const MIN_SHARE: u32 = 20;
+const CASES: u32 = 4000;
+/// The least number of cases that must be invalid. A register has the fewest, about 5%, because a later put hides most mutations.
+const MIN_INVALID: u32 = 100;
 const MAX_STEPS: usize = 7;
 /// The time between the effects of two steps, in milliseconds. No lease expires within a history.
 const STEP_MS: u64 = 10;
@@ -247,6 +247,11 @@ impl Subject {
 
     /// Returns the verdict of the workload.
     fn is_valid(&self, operations: &[Operation], final_reads: &[Operation]) -> bool {
+        let report = self.check(operations, final_reads);
+        report.is_valid.expect("a short history should be decided")
+    }
+
+    fn check(&self, operations: &[Operation], final_reads: &[Operation]) -> HistoryReport {
         let mut history = History {
             operations: [operations, final_reads].concat(),
         };
@@ -262,8 +267,7 @@ impl Subject {
             names: OperationNames::PutGet,
             budget: SearchBudget::default(),
         };
-        let report = self.workload().check(&input).unwrap();
-        report.is_valid.expect("a short history should be decided")
+        self.workload().check(&input).unwrap()
     }
 
     /// Returns whether some order of the `remaining` operations, starting from `object`, explains their results.
@@ -329,10 +333,11 @@ fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) 
     let config = Config {
         cases: CASES,
         failure_persistence: None,
+        rng_seed: RngSeed::Fixed(0),
         ..Config::default()
     };
     let invalid = Cell::new(0);
-    let result = TestRunner::new(config).run(&executions(), |execution| {
+    let result = TestRunner::new(contextualize_config(config)).run(&executions(), |execution| {
         let (is_valid, expected) = verdicts(&execution);
         prop_assert_eq!(is_valid, expected);
         prop_assert!(
@@ -345,10 +350,7 @@ fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) 
     result.unwrap_or_else(|error| panic!("{model}: {error}"));
 
     println!("{model}: {} of {CASES} histories are invalid", invalid.get());
-    assert!(
-        invalid.get() >= CASES / MIN_SHARE,
-        "{model}: too few mutations had an effect"
-    );
+    assert!(invalid.get() >= MIN_INVALID, "{model}: too few mutations had an effect");
 }
 
 #[test]
@@ -388,4 +390,26 @@ fn eventual_consistency_agrees_with_brute_force_on_mutated_histories() {
             (subject.is_valid(&operations, &final_reads), expected)
         });
     }
+}
+
+#[test]
+fn explanation_shows_operations_in_their_json_form() {
+    let lock = NamedWorkload::find("lock").unwrap();
+    let subject = Subject::new(lock.name, Some((lock.linearizable)()));
+    let operations = [0, 1].map(|client| {
+        let step = Step {
+            is_write: true,
+            client,
+            margins_ms: (1, 1),
+            is_acknowledged: true,
+        };
+        let mut acquire = subject.invoke(client, step, &LastCalls::default());
+        subject.acknowledge(&mut acquire, json!(client + 1));
+        acquire
+    });
+
+    assert_eq!(
+        subject.check(&operations, &[]).violations[0].certificate.to_string(),
+        "client 1's acquire 1000 returned 2 at 0.031 s, although client 0's acquire 1000 returned 1 at 0.021 s"
+    );
 }

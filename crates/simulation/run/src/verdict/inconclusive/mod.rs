@@ -35,7 +35,7 @@ use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
 const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or \
-    memory; raise check_steps or check_memory_mb, or reduce the number of operations per key";
+    memory; raise check_steps or check_memory_mb, or use fewer clients, or fewer operations per key";
 
 /// The inputs and outputs of a completed simulation, as needed by the checks.
 pub(super) struct CheckInput<'a> {
