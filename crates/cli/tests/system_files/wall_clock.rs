@@ -126,7 +126,7 @@ fn lock_is_checked_against_its_model() {
         &dir,
         &format!("{arguments} --set defect=DoubleGrant"),
         exit::VIOLATION,
-        "Acquire",
+        "acquire 1000 returned",
     );
 }
 
