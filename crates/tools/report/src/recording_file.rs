@@ -243,4 +243,18 @@ mod tests {
         assert_eq!(read(&list), Ok(vec![7; 4]));
         assert!(read(&postcard::to_vec(&vec![7_u8; 5]).unwrap()).is_err());
     }
+
+    #[test]
+    fn strings_are_limited_in_total() {
+        let decode_with_name = |name: &str| {
+            let trace = Trace {
+                names: vec![name.to_owned()],
+                ..Trace::default()
+            };
+            let build = "b".repeat(MAX_STRING_BYTES - 2);
+            decode_trace(&encode_trace(&trace, &build)[..])
+        };
+        assert_eq!(decode_with_name("n1").unwrap().trace.names, ["n1"]);
+        assert!(decode_with_name("n10").is_none());
+    }
 }
