@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 /// The default path of a host's data directory, as its programs see it. It is also their default working directory.
 ///
 /// The directory outlives crashes, and the scenario's disk faults apply to it. Programs can write only to this directory
-/// and to [`TEMP_DIR`].
+/// and to [`TEMP_DIR`] and `/run`.
 pub const DATA_DIR: &str = "/dev/shm/data";
 /// The directory for temporary files, `$TMPDIR`. Each host has its own, in memory, so disk faults do not affect it.
 pub const TEMP_DIR: &str = "/tmp";
+/// The directory for the PID files, locks and sockets of daemons. It is private like [`TEMP_DIR`].
+pub(crate) const RUN_DIR: &str = "/run";
 
 /// The file to which the Antithesis SDKs write their assertions.
 pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
@@ -109,7 +111,7 @@ impl Command {
 
     /// Creates a durable file before the program starts, unless it exists. `name` is relative to the data directory, or
     /// a path in [`TEMP_DIR`]. A file in the data directory is created only once for each disk, so a program may
-    /// delete it.
+    /// delete it. Its mode is 644.
     pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Command {
         self.files.insert(name.into(), contents.into());
         self

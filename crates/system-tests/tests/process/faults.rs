@@ -80,11 +80,11 @@ fn absolute_wait_follows_a_step_of_the_wall_clock() {
 fn only_a_reboot_restarts_the_monotonic_clock_and_clears_memory() {
     assert_prints(
         run("uptime", 1, r#""fault": "crash", "target": "n1""#),
-        "True True True\n",
+        "True True True True\n",
     );
     assert_prints(
         run("uptime", 1, r#""fault": "power_loss", "target": "n1""#),
-        "False False False\n",
+        "False False False False\n",
     );
 }
 

@@ -1,4 +1,4 @@
-//! A host has its own `/tmp` and data directory, and does not notice where software is installed.
+//! A host has its own `/tmp`, `/run` and data directory, and does not notice where software is installed.
 
 use crate::simulation::{Executable, Run, stdout};
 use std::fs;
@@ -32,6 +32,31 @@ fn data_in_the_machines_tmp_is_neither_seen_nor_changed() {
         "/tmp\n"
     );
     assert_eq!(fs::read_to_string(dir.path().join("state")).unwrap(), "machine\n");
+}
+
+#[test]
+fn each_host_has_its_own_empty_run_directory() {
+    let script = "find /run; set -C; echo $$ > /var/run/schism.pid; : > /var/lock/schism; sleep 1; find /run | sort";
+    let run = Run {
+        nodes: 2,
+        ..shell(script)
+    };
+
+    let before = "/run\n/run/lock\n";
+    let after = "/run\n/run/lock\n/run/lock/schism\n/run/schism.pid\n";
+    assert_eq!(run.output(), format!("{before}{after}"));
+    assert!(!Path::new("/run/schism.pid").exists());
+}
+
+#[test]
+fn file_of_a_command_is_not_executable() {
+    for has_simulated_disk in [false, true] {
+        let run = Run {
+            has_simulated_disk,
+            ..shell("stat -c %a config")
+        };
+        assert_eq!(run.output(), "644\n");
+    }
 }
 
 #[test]
@@ -97,7 +122,12 @@ fn data_directory_appears_at_any_path() {
         env!("CARGO_TARGET_TMPDIR"),
         "mkdir full; : > full/hidden; : > file; ln -s full link",
     );
-    let missing = ["/schism-data", "/var/lib/schism-data/a b", "/tmp/schism-data/a"];
+    let missing = [
+        "/schism-data",
+        "/var/lib/schism-data/a b",
+        "/tmp/schism-data/a",
+        "/var/run/schism-data",
+    ];
     let existing = ["full", "file", "link/new"];
 
     for path in missing.iter().chain(&existing).map(|path| dir.path().join(path)) {

@@ -13,7 +13,7 @@ use super::socket_address::{self, Family};
 use super::socket_options::OptionKey;
 use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
-use super::unix::{self, UnixSocket};
+use super::unix::{self, Ancillary, UnixSocket};
 use crate::output::Output;
 use crate::pipe::{PipeReader, PipeWriter, ReadMode};
 use nix::errno::Errno;
@@ -54,6 +54,9 @@ pub(super) struct OpenFile {
     pub inode: u64,
     /// The address family, if this is a TCP or UDP socket.
     pub family: Cell<Family>,
+    /// The address that the socket is bound to, if no peer can reach it: `[::]` with `IPV6_V6ONLY`, or an address that
+    /// the host lacks. On the simulated network, the socket has an ephemeral port of the loopback interface instead.
+    pub unreachable_address: Cell<Option<SocketAddr>>,
     pub is_nonblocking: Cell<bool>,
     /// The socket options that the program has set.
     pub options: RefCell<BTreeMap<OptionKey, Vec<u8>>>,
@@ -66,6 +69,7 @@ impl OpenFile {
             object,
             inode,
             family: Cell::default(),
+            unreachable_address: Cell::default(),
             is_nonblocking: Cell::new(flags & O_NONBLOCK != 0),
             options: RefCell::default(),
         }
@@ -88,6 +92,10 @@ impl OpenFile {
 
     /// Returns the address of a TCP or UDP socket, as the program sees it.
     pub(super) fn local_address(&self) -> Result<SocketAddr, Errno> {
+        if let Some(address) = self.unreachable_address.get() {
+            return Ok(address);
+        }
+
         let address = match &self.object {
             Object::Tcp(socket) => socket.local_address(),
             Object::Udp(socket) => socket.borrow().local_address(),
@@ -175,7 +183,7 @@ impl Object {
     pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
         match self {
             Object::PipeWriter(PipeWriter(pipe)) => pipe.write(bytes).map_err(to_errno),
-            Object::Unix(socket) => socket.write(bytes, &[], None),
+            Object::Unix(socket) => socket.write(bytes, &Ancillary::default(), None),
             Object::Tcp(socket) => socket.write(bytes),
             Object::Udp(socket) => socket.borrow_mut().send(bytes, None),
             Object::EventFd(counter) => {

@@ -34,6 +34,13 @@ pub(super) struct Ids {
     pub saved: u32,
 }
 
+impl Ids {
+    /// Returns `true` if `id` is the real, effective or saved ID.
+    pub(super) fn contains(self, id: u32) -> bool {
+        [self.real, self.effective, self.saved].contains(&id)
+    }
+}
+
 #[derive(Clone, Copy, Default)]
 pub(super) struct Credentials {
     pub user: Ids,

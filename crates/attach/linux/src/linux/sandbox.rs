@@ -14,7 +14,7 @@ use super::injector::{Arg, Injector};
 use super::thread_status::signal_bit;
 use super::tracee::{MAX_SIGNAL, SIGNAL_SET_BYTES, Tracee};
 use super::{raw, seccomp};
-use crate::command::{ResolvedCommand, TEMP_DIR};
+use crate::command::ResolvedCommand;
 use crate::error::cannot;
 use crate::fixed_paths::{FIXED_ROOT, FixedPaths};
 use crate::mount_point::MountNamespace;
@@ -34,6 +34,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use syscalls::Sysno;
+
+pub(super) use temp_dir::without_alias;
 
 /// The mount point of the sandbox's writable file system.
 pub(super) const WRITABLE_ROOT: &str = "/dev/shm";
@@ -160,7 +162,7 @@ impl Sandbox {
         )?;
 
         fs::create_dir(self.outside_path(DATA_DIR))?;
-        self.mount_temp_dir()?;
+        self.mount_temp_dirs()?;
 
         let files = [
             ("hosts", hosts),
@@ -343,8 +345,10 @@ impl Sandbox {
         fs::create_dir_all(self.outside_path(PROJECT_DIR))?;
         self.bind(&temp_dir::mount_source(&dir), Path::new(PROJECT_DIR))?;
         if dir == Path::new("/") {
-            let in_project = format!("{PROJECT_DIR}{TEMP_DIR}");
-            self.bind(Path::new(temp_dir::MACHINE_TEMP_DIR), Path::new(&in_project))?;
+            for hidden in temp_dir::existing_temp_dirs() {
+                let in_project = format!("{PROJECT_DIR}{}", hidden.display());
+                self.bind(&temp_dir::mount_source(hidden), Path::new(&in_project))?;
+            }
         }
 
         let ancestors = Path::new(PROJECT_DIR)
@@ -439,7 +443,7 @@ impl Sandbox {
     /// starting, and would then prevent making the mount read-only.
     pub(super) fn create_file(&self, path: &str, contents: &[u8]) -> Result<(), ProcessError> {
         let call = |syscall, args: &[Arg]| self.init.call("create a file", syscall, args);
-        let fd = call(Sysno::creat, &[Str(path), Int(0o755)])?;
+        let fd = call(Sysno::creat, &[Str(path), Int(0o644)])?;
         call(Sysno::write, &[Int(fd), Bytes(contents), Int(contents.len() as i64)])?;
         call(Sysno::close, &[Int(fd)]).map(drop)
     }

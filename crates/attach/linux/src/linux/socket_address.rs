@@ -19,11 +19,6 @@ pub(super) enum Family {
     #[default]
     Ipv4,
     Ipv6,
-    /// The socket has been bound to this port with `IPV6_V6ONLY`, so it has no peers. On the simulated network it has an
-    /// ephemeral port of the loopback interface instead, which leaves this one to an IPv4 socket.
-    Ipv6Only {
-        port: u16,
-    },
 }
 
 impl Family {
@@ -31,7 +26,7 @@ impl Family {
     pub(super) fn domain(self) -> i32 {
         match self {
             Family::Ipv4 => AF_INET,
-            Family::Ipv6 | Family::Ipv6Only { .. } => AF_INET6,
+            Family::Ipv6 => AF_INET6,
         }
     }
 
@@ -46,7 +41,6 @@ impl Family {
     /// Converts the address of a socket that is not connected.
     pub(super) fn binding(self, address: SocketAddr) -> SocketAddr {
         match self {
-            Family::Ipv6Only { port } => (Ipv6Addr::UNSPECIFIED, port).into(),
             Family::Ipv6 if address.ip().is_unspecified() => (Ipv6Addr::UNSPECIFIED, address.port()).into(),
             _ => self.endpoint(address),
         }

@@ -18,13 +18,16 @@ const MAX_KEEP_ALIVE_PROBES: i32 = 127;
 /// The name of multicast in the list of refused calls.
 pub(super) const MULTICAST: &str = "UDP multicast and broadcast (list the peers' addresses instead)";
 
+/// The options that permit binding to an address that the host lacks.
+pub(super) const FREE_BINDING: [OptionKey; 2] = [(SOL_IP, IP_FREEBIND), (SOL_IPV6, IPV6_FREEBIND)];
+
 /// The options that are only stored. The simulator reads the two timeouts, `IPV6_V6ONLY` and the requests for packet
-/// information. The others select how packets are marked, routed or paced, or when a connection is accepted, which no
-/// program can observe on the simulated network.
+/// information and credentials. The others select how packets are marked, routed or paced, or when a connection is
+/// accepted, which no program can observe on the simulated network.
 #[rustfmt::skip]
 const STORED: &[OptionKey] = &[
     (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_BROADCAST),
-    (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE),
+    (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE), (SOL_SOCKET, SO_PASSCRED),
     (SOL_IP, IP_PKTINFO), (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL),
     (SOL_IP, IP_BIND_ADDRESS_NO_PORT),
     (SOL_IPV6, IPV6_V6ONLY), (SOL_IPV6, IPV6_RECVPKTINFO), (SOL_IPV6, IPV6_TCLASS), (SOL_IPV6, IPV6_UNICAST_HOPS),
@@ -42,11 +45,11 @@ macro_rules! named_options {
 /// The names of the common options that are not implemented.
 const REFUSED_NAMES: &[(OptionKey, &str)] = named_options! {
     SOL_SOCKET: SO_ATTACH_FILTER, SO_ATTACH_REUSEPORT_CBPF, SO_BINDTODEVICE, SO_BUSY_POLL, SO_DEBUG, SO_INCOMING_CPU,
-        SO_MARK, SO_NO_CHECK, SO_PASSCRED, SO_PEEK_OFF, SO_RCVLOWAT, SO_RXQ_OVFL, SO_SNDLOWAT, SO_TIMESTAMP,
+        SO_MARK, SO_NO_CHECK, SO_PEEK_OFF, SO_RCVLOWAT, SO_RXQ_OVFL, SO_SNDLOWAT, SO_TIMESTAMP,
         SO_TIMESTAMPING, SO_TIMESTAMPNS, SO_TXTIME, SO_ZEROCOPY;
-    SOL_IP: IP_FREEBIND, IP_HDRINCL, IP_MINTTL, IP_OPTIONS, IP_RECVERR, IP_RECVORIGDSTADDR, IP_RECVTOS, IP_RECVTTL,
+    SOL_IP: IP_HDRINCL, IP_MINTTL, IP_OPTIONS, IP_RECVERR, IP_RECVORIGDSTADDR, IP_RECVTOS, IP_RECVTTL,
         IP_TRANSPARENT;
-    SOL_IPV6: IPV6_DONTFRAG, IPV6_FREEBIND, IPV6_MTU, IPV6_RECVERR, IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS, IPV6_TRANSPARENT;
+    SOL_IPV6: IPV6_DONTFRAG, IPV6_MTU, IPV6_RECVERR, IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS, IPV6_TRANSPARENT;
     SOL_TCP: TCP_FASTOPEN_CONNECT, TCP_INQ, TCP_LINGER2, TCP_MAXSEG, TCP_MD5SIG, TCP_NOTSENT_LOWAT, TCP_SYNCNT,
         TCP_THIN_LINEAR_TIMEOUTS, TCP_ULP, TCP_WINDOW_CLAMP;
     SOL_UDP: UDP_CORK, UDP_GRO, UDP_SEGMENT;
@@ -91,7 +94,7 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
         // The value of this option starts with an interface, which may be 0.
         (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP) => return Ok(false),
         // Accept the options that only need to be stored, and turning off any other feature, which changes nothing.
-        _ => return Ok(STORED.contains(&key) || value == 0),
+        _ => return Ok(STORED.contains(&key) || FREE_BINDING.contains(&key) || value == 0),
     }
     Ok(true)
 }

@@ -17,6 +17,42 @@ pub(super) const CAPACITY_BYTES: usize = 212_992;
 /// The address of a socket without a name.
 const UNNAMED: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
 
+/// The sender of a message, as in `struct ucred`.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct SenderIds {
+    pub process: u32,
+    pub user: u32,
+    pub group: u32,
+}
+
+impl SenderIds {
+    /// The sender of a message that was sent before either socket asked for credentials. It has the overflow IDs.
+    const UNKNOWN: SenderIds = SenderIds {
+        process: 0,
+        user: 65_534,
+        group: 65_534,
+    };
+}
+
+/// What a write sends besides its bytes.
+pub(super) struct Ancillary<F> {
+    pub files: Vec<F>,
+    /// The IDs of the sending process, which the message has only if either socket has `SO_PASSCRED`.
+    pub own_ids: Option<SenderIds>,
+    /// The IDs that the sender has given with `SCM_CREDENTIALS`.
+    pub claimed_ids: Option<SenderIds>,
+}
+
+impl<F> Default for Ancillary<F> {
+    fn default() -> Ancillary<F> {
+        Ancillary {
+            files: Vec::new(),
+            own_ids: None,
+            claimed_ids: None,
+        }
+    }
+}
+
 /// The result of a read, or the bytes of one write.
 #[derive(Clone)]
 pub(super) struct Message<F> {
@@ -24,6 +60,8 @@ pub(super) struct Message<F> {
     pub files: Vec<F>,
     /// The sender's `sockaddr`, if the socket reports it.
     pub sender: Vec<u8>,
+    /// The sender's IDs. They are zero for a message of the kernel.
+    pub sender_ids: SenderIds,
 }
 
 impl<F> From<Vec<u8>> for Message<F> {
@@ -32,6 +70,7 @@ impl<F> From<Vec<u8>> for Message<F> {
             bytes,
             files: Vec::new(),
             sender: Vec::new(),
+            sender_ids: SenderIds::default(),
         }
     }
 }
@@ -48,6 +87,10 @@ struct Inbox<F> {
     address: RefCell<Vec<u8>>,
     /// The ID of the process that created the socket or its listener.
     owner: u32,
+    /// Whether the socket has `SO_PASSCRED`.
+    passes_credentials: Cell<bool>,
+    /// Whether the socket is in the backlog of a listener, so that its program could not yet ask for credentials.
+    awaits_accept: Cell<bool>,
     readers: WaitQueue,
     writers: WaitQueue,
 }
@@ -61,6 +104,8 @@ impl<F> Inbox<F> {
             is_reset: Cell::new(false),
             address: RefCell::new(UNNAMED.to_vec()),
             owner,
+            passes_credentials: Cell::new(false),
+            awaits_accept: Cell::new(false),
             readers: WaitQueue::default(),
             writers: WaitQueue::default(),
         }
@@ -119,6 +164,19 @@ impl<F: Clone> UnixSocket<F> {
         self.inbox.address.borrow().clone()
     }
 
+    pub(super) fn has_name(&self) -> bool {
+        *self.inbox.address.borrow() != UNNAMED
+    }
+
+    /// Returns whether the socket has `SO_PASSCRED`.
+    pub(super) fn passes_credentials(&self) -> bool {
+        self.inbox.passes_credentials.get()
+    }
+
+    pub(super) fn set_passes_credentials(&self, is_enabled: bool) {
+        self.inbox.passes_credentials.set(is_enabled);
+    }
+
     /// Returns the ID of the peer's process.
     pub(super) fn peer_process(&self) -> Option<u32> {
         self.peer.borrow().as_ref().map(|peer| peer.owner)
@@ -136,7 +194,7 @@ impl<F: Clone> UnixSocket<F> {
         if self.socket_type == SOCK_DGRAM {
             return Err(Errno::EOPNOTSUPP);
         }
-        if self.peer.borrow().is_some() || self.address() == UNNAMED {
+        if self.peer.borrow().is_some() || !self.has_name() {
             return Err(Errno::EINVAL);
         }
 
@@ -154,6 +212,7 @@ impl<F: Clone> UnixSocket<F> {
         }
 
         let accepted = self.backlog.borrow_mut().pop_front().ok_or(Errno::EAGAIN)?;
+        accepted.inbox.awaits_accept.set(false);
         self.inbox.writers.notify();
         Ok(accepted)
     }
@@ -184,6 +243,8 @@ impl<F: Clone> UnixSocket<F> {
 
         let accepted = UnixSocket::new(self.socket_type, to.inbox.owner);
         accepted.set_address(to.address());
+        accepted.set_passes_credentials(to.passes_credentials());
+        accepted.inbox.awaits_accept.set(true);
         self.join(&accepted);
         to.backlog.borrow_mut().push_back(accepted);
         to.inbox.readers.notify();
@@ -196,7 +257,12 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
-    pub(super) fn write(&self, bytes: &[u8], files: &[F], to: Option<&UnixSocket<F>>) -> Result<usize, Errno> {
+    pub(super) fn write(
+        &self,
+        bytes: &[u8],
+        ancillary: &Ancillary<F>,
+        to: Option<&UnixSocket<F>>,
+    ) -> Result<usize, Errno> {
         let peer = match to {
             Some(to) if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
             Some(to) => to.inbox.clone(),
@@ -220,12 +286,14 @@ impl<F: Clone> UnixSocket<F> {
             _ => bytes.len(),
         };
 
-        let address = self.address();
-        let sender = if address == UNNAMED { Vec::new() } else { address };
+        let needs_ids = self.passes_credentials() || peer.passes_credentials.get() || peer.awaits_accept.get();
+        let own_ids = ancillary.own_ids.filter(|_| needs_ids);
+        let sender = if self.has_name() { self.address() } else { Vec::new() };
         peer.push(Message {
             bytes: bytes[..length].to_vec(),
-            files: files.to_vec(),
+            files: ancillary.files.clone(),
             sender,
+            sender_ids: ancillary.claimed_ids.or(own_ids).unwrap_or(SenderIds::UNKNOWN),
         });
         Ok(length)
     }
@@ -277,17 +345,23 @@ impl<F: Clone> UnixSocket<F> {
         first
     }
 
-    /// Joins messages up to `max_bytes`. The read also ends after a message with files.
+    /// Joins messages up to `max_bytes`. The read also ends after a message with files and, if it reports the
+    /// sender's IDs, before a message with other IDs.
     fn read_stream(&self, max_bytes: usize, mode: ReadMode) -> Message<F> {
         let mut messages = self.inbox.messages.borrow_mut();
         let mut read = Message {
             bytes: Vec::new(),
             files: Vec::new(),
             sender: messages[0].sender.clone(),
+            sender_ids: messages[0].sender_ids,
         };
 
         let mut emptied_messages = 0;
         for message in messages.iter_mut() {
+            if self.passes_credentials() && message.sender_ids != read.sender_ids {
+                break;
+            }
+
             let length = message.bytes.len().min(max_bytes - read.bytes.len());
             read.bytes.extend(&message.bytes[..length]);
             read.files.extend(message.files.iter().cloned());

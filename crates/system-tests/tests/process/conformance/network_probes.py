@@ -7,8 +7,10 @@ import struct
 import termios
 import time
 from socket import (
+    AF_INET,
     AF_INET6,
     AI_PASSIVE,
+    IPPROTO_IP,
     IPPROTO_IPV6,
     IPV6_RECVPKTINFO,
     MSG_DONTWAIT,
@@ -23,6 +25,7 @@ from socket import (
     SO_SNDBUF,
     SO_SNDTIMEO,
     SOCK_DGRAM,
+    SOCK_STREAM,
     SOL_SOCKET,
     SOL_TCP,
     TCP_CORK,
@@ -437,6 +440,40 @@ def ipv6_only_listener():
     server = create_server(("::", PORT), family=AF_INET6)
     over_ipv4 = attempt(create_connection, ("127.0.0.1", PORT))
     return *server.getsockname()[:2], over_ipv4, attempt(listen), events(server)
+
+
+def freely_binding_socket(family, socket_type):
+    ip_freebind = 15
+    unbound = keep(socket(family, socket_type))
+    unbound.setsockopt(IPPROTO_IP, ip_freebind, 1)
+    return unbound
+
+
+@probe(
+    variants={
+        "tcp": (AF_INET, SOCK_STREAM, "10.0.0.99"),
+        "udp": (AF_INET, SOCK_DGRAM, "10.0.0.99"),
+        "peer": (AF_INET, SOCK_DGRAM, PEER[0]),
+        "ipv6": (AF_INET6, SOCK_STREAM, "fd00::99"),
+    }
+)
+def address_that_the_host_lacks(variant):
+    family, socket_type, ip = variant
+    without_option = attempt(socket(family, socket_type).bind, (ip, PORT))
+    first, second, own = (freely_binding_socket(family, socket_type) for _ in range(3))
+    first.bind((ip, PORT))
+    own_ip = "10.0.0.1" if family == AF_INET else "::ffff:10.0.0.1"
+    others = attempt(second.bind, (ip, PORT)), attempt(own.bind, (own_ip, PORT))
+    return without_option, *first.getsockname()[:2], *others
+
+
+@probe()
+def address_that_the_host_lacks_is_unreachable():
+    listener, sender = freely_binding_socket(AF_INET, SOCK_STREAM), freely_binding_socket(AF_INET, SOCK_DGRAM)
+    listener.bind(("10.0.0.99", PORT))
+    listener.listen()
+    sender.bind(("10.0.0.99", PORT))
+    return attempt(create_connection, ("10.0.0.1", PORT)), events(listener), attempt(sender.sendto, b"x", PEER)
 
 
 @probe(variants={"recv": receive, "send": send})

@@ -81,16 +81,16 @@ def power_loss_after(change):
     return across_restart(change)
 
 
-@probe()
-def tmp_is_writable():
-    directory = f"/tmp/probe-{os.getpid()}"
+@probe(variants={"tmp": "/tmp", "run": "/run", "var_run": "/var/run", "run_lock": "/run/lock", "var_lock": "/var/lock"})
+def temporary_directory_is_writable(parent):
+    directory = f"{parent}/probe-{os.getpid()}"
     os.mkdir(directory)
     server = socket.socket(socket.AF_UNIX)
     server.bind(f"{directory}/socket"), server.listen()
     connected = attempt(socket.socket(socket.AF_UNIX).connect, f"{directory}/socket")
-    is_listed = os.path.basename(directory) in os.listdir("/tmp")
+    is_listed = os.path.basename(directory) in os.listdir(parent)
     os.unlink(f"{directory}/socket"), os.rmdir(directory)
-    return oct(os.stat("/tmp").st_mode), bool(LIBC.tmpfile()), connected, is_listed
+    return oct(os.stat(parent).st_mode), bool(LIBC.tmpfile()), connected, is_listed
 
 
 @probe(
@@ -224,6 +224,82 @@ def unix_socket_passes_descriptors(socket_type):
     os.write(writer, b"piped"), os.close(writer)
     truncated = second.recvmsg(9)[2] == socket.MSG_CTRUNC
     return data, flags, os.read(reader, 9), os.read(reader, 9), os.fstat(fd).st_size, truncated
+
+
+def pass_credentials(unix_socket):
+    unix_socket.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+
+
+def receive_credentials(receiver):
+    """Returns the bytes of one read, and the process, user and group that sent them."""
+    data, [(_, _, ucred)], _, _ = receiver.recvmsg(9, 64)
+    process, user, group = struct.unpack("3I", ucred)
+    return data, {0: "none", os.getpid(): "self"}.get(process, "other"), user, group
+
+
+@probe(variants=UNIX_TYPES)
+def unix_socket_reports_each_sender(socket_type):
+    sender, receiver = socket.socketpair(type=socket_type)
+    sender.send(b"early")
+    pass_credentials(receiver)
+    sender.send(b"own")
+    if os.fork() == 0:
+        os.setgid(7)
+        os.setuid(8)
+        sender.send(b"child")
+        os._exit(0)
+    os.wait()
+    return tuple(receive_credentials(receiver) for _ in range(3))
+
+
+@probe(variants={"listener": True, "connection": False})
+def unix_connection_reports_its_sender(is_set_on_listener):
+    server, client = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
+    if is_set_on_listener:
+        pass_credentials(server)
+    server.bind("server")
+    server.listen()
+    client.connect("server")
+    client.send(b"x")
+    connection = server.accept()[0]
+    is_inherited = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED)
+    pass_credentials(connection)
+    client.close()
+    return is_inherited, receive_credentials(connection), receive_credentials(connection)
+
+
+@probe(variants={"root": 0, "user": 8})
+def unix_socket_sends_chosen_credentials(user):
+    sender, receiver = socket.socketpair()
+    pass_credentials(receiver)
+    os.setuid(user)
+
+    def claim(*ids):
+        ucred = struct.pack(f"{len(ids)}i", *ids)
+        result = attempt(sender.sendmsg, [b"x"], [(socket.SOL_SOCKET, socket.SCM_CREDENTIALS, ucred)])
+        return receive_credentials(receiver) if result == "ok" else result
+
+    own, missing = os.getpid(), 2**30
+    return claim(own, user, 0), claim(own, 5, 6), claim(missing, user, 0), claim(own, -1, 0), claim(own, user)
+
+
+@probe(variants={"none": 0, "partial": 24, "credentials": 32, "both": 64})
+def credentials_and_descriptors_share_a_buffer(capacity):
+    sender, receiver = socket.socketpair()
+    pass_credentials(receiver)
+    socket.send_fds(sender, [b"x"], [sender.fileno()])
+    _, messages, flags, _ = receiver.recvmsg(9, capacity)
+    return [f"{kind}:{len(data)}" for _, kind, data in messages], flags
+
+
+@probe()
+def unix_socket_with_credentials_gets_a_name():
+    server, client = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
+    server.bind("server")
+    pass_credentials(client)
+    client.sendto(b"x", "server")
+    server.sendto(b"y", server.recvfrom(9)[1])
+    return len(client.getsockname()), receive_credentials(client)
 
 
 @probe(variants={"offset": 1, "position": None})

@@ -80,7 +80,7 @@ def absolute_waits():
 
 def uptime():
     """Prints whether the monotonic clock has advanced across a restart, and what remains of the temporary files."""
-    temporary = [os.path.join(directory, "file") for directory in ("/dev/shm", os.environ["TMPDIR"])]
+    temporary = [os.path.join(directory, "file") for directory in ("/dev/shm", os.environ["TMPDIR"], "/var/run")]
     if os.path.exists("uptime"):
         return print(time.monotonic() > float(open("uptime").read()), *map(os.path.exists, temporary))
     for path in "uptime", *temporary:

@@ -1,6 +1,6 @@
 //! The path at which the programs of a host see its data directory.
 
-use super::Sandbox;
+use super::{Sandbox, without_alias};
 use crate::DATA_DIR;
 use crate::linux::injector::Arg::{Bytes, Int};
 use crate::mount_point::{MountNamespace, MountPoint};
@@ -49,8 +49,9 @@ impl Sandbox {
 
     fn create_mount_point(&self, path: &Path) -> io::Result<PathBuf> {
         if self.is_temporary(path) {
-            fs::create_dir_all(self.access_path(path))?;
-            return Ok(path.to_owned());
+            let path: PathBuf = without_alias(path).components().collect();
+            fs::create_dir_all(self.access_path(&path))?;
+            return Ok(path);
         }
 
         let mount_point = MountPoint::create(self, path, Path::new(REPLACEMENT))?;

@@ -48,8 +48,7 @@ fn implied_saved_id(real: u32, effective: u32, current: Ids) -> u32 {
 
 /// Returns `true` if each of the `requested` IDs is one of the `current` ones, which needs no privilege.
 fn uses_only_current_ids(requested: Ids, current: Ids) -> bool {
-    let is_current = |id| [current.real, current.effective, current.saved].contains(&id);
-    is_current(requested.real) && is_current(requested.effective) && is_current(requested.saved)
+    current.contains(requested.real) && current.contains(requested.effective) && current.contains(requested.saved)
 }
 
 impl Thread {

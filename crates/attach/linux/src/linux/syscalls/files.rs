@@ -4,6 +4,7 @@ use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::error::cannot;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
+use crate::linux::sandbox::without_alias;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::{proc_files, socket_table};
 use nix::errno::Errno;
@@ -41,7 +42,7 @@ const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
 /// Returns the entry in a thread's directory in `/proc` that leads to `path`, which may be relative to `dir_fd`.
 pub(super) fn proc_entry(dir_fd: Fd, path: &str) -> String {
     match dir_fd {
-        _ if path.starts_with('/') => format!("root{path}"),
+        _ if path.starts_with('/') => format!("root{}", without_alias(Path::new(path)).display()),
         libc::AT_FDCWD => format!("cwd/{path}"),
         fd => format!("fd/{fd}/{path}"),
     }

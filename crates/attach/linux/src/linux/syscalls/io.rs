@@ -7,6 +7,7 @@ use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::tracee::buffer;
+use crate::linux::unix::SenderIds;
 use crate::linux::{interfaces, raw, socket_address};
 use crate::pipe::ReadMode;
 use nix::errno::Errno;
@@ -34,7 +35,7 @@ const FLAGS_OFFSET: u64 = 48;
 const MESSAGE_LENGTH_OFFSET: u64 = 56;
 
 /// The alignment of control messages, in bytes.
-const CONTROL_ALIGNMENT: usize = 8;
+const CONTROL_ALIGNMENT: u64 = 8;
 
 /// The arguments of a call that reads or writes.
 #[derive(Default)]
@@ -116,15 +117,6 @@ fn socket_timeout(file: &OpenFile, name: i32) -> Option<Duration> {
         .to_duration(timeval)
         .ok()
         .filter(|timeout| !timeout.is_zero())
-}
-
-/// Appends a `struct cmsghdr` and its data. See cmsg(3).
-fn append_control_message(messages: &mut Vec<u8>, level: i32, message_type: i32, data: &[u8]) {
-    messages.resize(messages.len().next_multiple_of(CONTROL_ALIGNMENT), 0);
-    messages.extend((CONTROL_HEADER_BYTES + data.len() as u64).to_ne_bytes());
-    messages.extend(level.to_ne_bytes());
-    messages.extend(message_type.to_ne_bytes());
-    messages.extend(data);
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -295,7 +287,10 @@ impl Thread {
 
             let length = self.copy_message(file, &message, transfer, &mut received)?;
             if !message.files.is_empty() {
-                received.control = self.install_passed_files(fd, message.files, transfer.control, transfer.flags)?;
+                let room = transfer.control.after(received.control.length);
+                let installed = self.install_passed_files(fd, message.files, room, transfer.flags)?;
+                received.control.length += installed.length;
+                received.control.is_truncated |= installed.is_truncated;
                 break;
             }
 
@@ -334,42 +329,76 @@ impl Thread {
                 let name = socket_address::encode(file.family.get().endpoint(udp_sender.into()));
                 self.write_sized(transfer.name, transfer.name_length, &name)?;
 
-                let info = self.packet_info(file, *udp_sender.ip());
-                received.control = self.copy_control_messages(&info, transfer.control)?;
+                received.control = self.copy_packet_info(file, *udp_sender.ip(), transfer.control)?;
             }
             _ => self.write_sized(transfer.name, transfer.name_length, sender)?,
+        }
+
+        if let Object::Unix(socket) | Object::Netlink(socket) = &file.object
+            && socket.passes_credentials()
+        {
+            received.control = self.copy_credentials(message.sender_ids, transfer.control)?;
         }
         Ok(copied_bytes)
     }
 
-    /// Copies as much of `messages` as fits into the program's `control` buffer.
-    fn copy_control_messages(&self, messages: &[u8], control: ControlBuffer) -> Result<ControlData, Errno> {
-        let copied_bytes = messages.len().min(control.length as usize);
-        self.tracee.write_slice(control.address, &messages[..copied_bytes])?;
-        Ok(ControlData {
-            length: control
-                .length
-                .min(messages.len().next_multiple_of(CONTROL_ALIGNMENT) as u64),
-            is_truncated: copied_bytes < messages.len(),
-        })
+    /// Appends as much of a control message as fits to the `written` part of the program's buffer. See cmsg(3).
+    fn append_control_message(
+        &self,
+        control: ControlBuffer,
+        written: &mut ControlData,
+        (level, message_type): (i32, i32),
+        data: &[u8],
+    ) -> Result<(), Errno> {
+        let room = control.after(written.length);
+        let message_bytes = CONTROL_HEADER_BYTES + data.len() as u64;
+        written.is_truncated |= room.length < message_bytes;
+        if room.length < CONTROL_HEADER_BYTES {
+            return Ok(());
+        }
+
+        let copied_bytes = message_bytes.min(room.length);
+        let mut message = copied_bytes.to_ne_bytes().to_vec();
+        message.extend(level.to_ne_bytes());
+        message.extend(message_type.to_ne_bytes());
+        message.extend(data);
+        self.tracee
+            .write_slice(room.address, &message[..copied_bytes as usize])?;
+
+        written.length += message_bytes.next_multiple_of(CONTROL_ALIGNMENT).min(room.length);
+        Ok(())
     }
 
-    /// Returns the control messages that tell where a datagram from `sender` has arrived, if `file` asks for any.
-    fn packet_info(&self, file: &OpenFile, sender: Ipv4Addr) -> Vec<u8> {
+    fn copy_credentials(&self, sender: SenderIds, control: ControlBuffer) -> Result<ControlData, Errno> {
+        let ucred = [sender.process, sender.user, sender.group]
+            .map(u32::to_ne_bytes)
+            .concat();
+        let mut written = ControlData::default();
+        self.append_control_message(control, &mut written, (SOL_SOCKET, libc::SCM_CREDENTIALS), &ucred)?;
+        Ok(written)
+    }
+
+    /// Copies the control messages that tell where a datagram from `sender` has arrived, if `file` asks for any.
+    fn copy_packet_info(
+        &self,
+        file: &OpenFile,
+        sender: Ipv4Addr,
+        control: ControlBuffer,
+    ) -> Result<ControlData, Errno> {
         let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender);
-        let mut messages = Vec::new();
+        let mut written = ControlData::default();
 
         if file.is_enabled((libc::SOL_IPV6, libc::IPV6_RECVPKTINFO)) {
             // A `struct in6_pktinfo`.
             let info = [&address.to_ipv6_mapped().octets()[..], &index.to_ne_bytes()].concat();
-            append_control_message(&mut messages, libc::SOL_IPV6, libc::IPV6_PKTINFO, &info);
+            self.append_control_message(control, &mut written, (libc::SOL_IPV6, libc::IPV6_PKTINFO), &info)?;
         }
         if file.is_enabled((libc::SOL_IP, libc::IP_PKTINFO)) {
             // A `struct in_pktinfo`, with the local and the destination address.
             let info = [index.to_ne_bytes(), address.octets(), address.octets()].concat();
-            append_control_message(&mut messages, libc::SOL_IP, libc::IP_PKTINFO, &info);
+            self.append_control_message(control, &mut written, (libc::SOL_IP, libc::IP_PKTINFO), &info)?;
         }
-        messages
+        Ok(written)
     }
 
     /// Reads a signalfd. Waits in simulated time until a signal is pending, and then lets the kernel execute the read.
@@ -486,13 +515,16 @@ impl Thread {
                 Ok(bytes.len())
             }
             Object::Unix(socket) => {
-                let files = self.read_passed_files(transfer.control)?;
+                let ancillary = self.read_ancillary(transfer.control)?;
+                if socket.socket_type != libc::SOCK_STREAM {
+                    self.name_for_credentials(fd, socket)?;
+                }
                 if has_destination && socket.socket_type == libc::SOCK_DGRAM {
                     let target = self.find_unix_socket(fd, transfer.name, transfer.name_length as u32)?;
-                    self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to)))
+                    self.retry_unix(file, &target, flags, |to| socket.write(bytes, &ancillary, Some(to)))
                         .await
                 } else {
-                    self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None))
+                    self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &ancillary, None))
                         .await
                 }
             }

@@ -1,14 +1,15 @@
 //! The local addresses and the destinations that programs give to TCP and UDP sockets.
 
 use super::Ptr;
-use crate::linux::descriptor::{Object, OpenFile};
-use crate::linux::socket_address::{self, Family, to_ipv4};
-use crate::linux::socket_options::MULTICAST;
+use crate::linux::descriptor::{Descriptor, Object, OpenFile};
+use crate::linux::socket_address::{self, to_ipv4};
+use crate::linux::socket_options::{FREE_BINDING, MULTICAST};
 use crate::linux::thread::{SyscallError, Thread, unsupported};
 use crate::linux::udp::UdpSocket;
 use nix::errno::Errno;
 use nix::libc;
 use std::cell::RefCell;
+use std::mem::discriminant;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// The name in the list of refused calls.
@@ -16,6 +17,18 @@ const IPV6_ADDRESS: &str = "IPv6 addresses other than [::] (use IPv4)";
 
 fn is_ipv6_only(file: &OpenFile) -> bool {
     file.is_enabled((libc::SOL_IPV6, libc::IPV6_V6ONLY))
+}
+
+/// Returns `true` if the socket may be bound to an address that the host lacks.
+fn may_bind_freely(file: &OpenFile) -> bool {
+    FREE_BINDING.iter().any(|key| file.is_enabled(*key))
+}
+
+/// Returns `true` if the socket may share its address with others that allow the same.
+fn shares_address(file: &OpenFile) -> bool {
+    let is_set = |name| file.is_enabled((libc::SOL_SOCKET, name));
+    let is_listening = matches!(&file.object, Object::Tcp(socket) if socket.is_listening());
+    is_set(libc::SO_REUSEPORT) || (is_set(libc::SO_REUSEADDR) && !is_listening)
 }
 
 impl Thread {
@@ -28,7 +41,7 @@ impl Thread {
         }
 
         match to_ipv4(requested) {
-            Some(_) if is_ipv6_only(file) => Err(Errno::ENETUNREACH.into()),
+            Some(_) if is_ipv6_only(file) || file.unreachable_address.get().is_some() => Err(Errno::ENETUNREACH.into()),
             Some(address) => Ok(address),
             None => self.refuse(IPV6_ADDRESS, Errno::ENETUNREACH),
         }
@@ -58,26 +71,50 @@ impl Thread {
         }
 
         match to_ipv4(requested) {
-            Some(_) if is_ipv6_only(file) => self.bind_ipv6_only(file, requested),
-            Some(address) => self.bind_ipv4(file, address),
+            Some(_) if is_ipv6_only(file) && requested.ip().is_unspecified() => self.bind_unreachable(file, requested),
+            Some(_) if is_ipv6_only(file) => Err(Errno::EINVAL.into()),
+            Some(address) => match self.bind_ipv4(file, address) {
+                Err(SyscallError::Errno(Errno::EADDRNOTAVAIL)) if may_bind_freely(file) => {
+                    self.bind_unreachable(file, requested)
+                }
+                result => result,
+            },
+            None if may_bind_freely(file) => self.bind_unreachable(file, requested),
             // Go and gRPC bind to `[::1]:0` to find out whether there is IPv6, so they expect this error.
             None if requested.port() == 0 => Err(Errno::EADDRNOTAVAIL.into()),
             None => self.refuse(IPV6_ADDRESS, Errno::EADDRNOTAVAIL),
         }
     }
 
-    fn bind_ipv6_only(&self, file: &OpenFile, address: SocketAddr) -> Result<(), SyscallError> {
-        if !address.ip().is_unspecified() {
-            return Err(Errno::EINVAL.into());
+    /// Binds a socket to an address at which nothing arrives. It conflicts only with sockets at the same address.
+    fn bind_unreachable(&self, file: &OpenFile, mut address: SocketAddr) -> Result<(), SyscallError> {
+        if self.is_unreachable_address_taken(file, address) {
+            return Err(Errno::EADDRINUSE.into());
         }
         self.bind_ipv4(file, (Ipv4Addr::LOCALHOST, 0).into())?;
 
-        let port = match address.port() {
-            0 => file.local_address()?.port(),
-            port => port,
-        };
-        file.family.set(Family::Ipv6Only { port });
+        if address.port() == 0 {
+            address.set_port(file.local_address()?.port());
+        }
+        file.unreachable_address.set(Some(address));
         Ok(())
+    }
+
+    fn is_unreachable_address_taken(&self, file: &OpenFile, address: SocketAddr) -> bool {
+        let conflicts = |descriptor: &Descriptor| {
+            let Descriptor::Simulated(other) = descriptor else {
+                return false;
+            };
+            let is_other_socket = other.inode != file.inode;
+            let has_same_protocol = discriminant(&other.object) == discriminant(&file.object);
+            let has_same_address = other.unreachable_address.get() == Some(address);
+            is_other_socket && has_same_protocol && has_same_address && !(shares_address(file) && shares_address(other))
+        };
+
+        let processes = self.machine.processes.borrow();
+        processes
+            .iter()
+            .any(|process| process.descriptors.borrow().values().any(conflicts))
     }
 
     fn bind_ipv4(&self, file: &OpenFile, address: SocketAddr) -> Result<(), SyscallError> {
@@ -92,9 +129,7 @@ impl Thread {
     fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
         let result = socket.borrow_mut().bind(address);
 
-        let is_set = |name| file.is_enabled((libc::SOL_SOCKET, name));
-        let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
-        if result == Err(Errno::EADDRINUSE) && (is_shared || self.has_udp_port_on_other_interface(address)) {
+        if result == Err(Errno::EADDRINUSE) && (shares_address(file) || self.has_udp_port_on_other_interface(address)) {
             return Err(unsupported(
                 "several UDP sockets on one port; bind a single one to 0.0.0.0 instead",
             ));

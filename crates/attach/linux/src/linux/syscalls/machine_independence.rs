@@ -1,19 +1,19 @@
 //! Keeps the real machine from affecting a run, through the number of system calls or through their results.
 
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use crate::ProcessError;
 use crate::error::cannot;
 use crate::fixed_paths::FixedPaths;
 use crate::linux::descriptor::Descriptor;
 use crate::linux::hardware::KERNEL_RELEASE;
 use crate::linux::thread::{SyscallError, Thread};
-use crate::{ProcessError, TEMP_DIR};
 use nix::errno::Errno;
 use nix::libc;
 use schism_sim::host::SimStateAccess;
 use schism_trace::rng;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use syscalls::Sysno;
 
 /// The length to which the path of an executable is padded. It is the most that fits into Go's first buffer.
@@ -57,7 +57,7 @@ impl Thread {
         let sandbox = &self.machine.sandbox;
         // A search path may include `/tmp`, or a directory in it that has not been imported yet.
         let is_searched = |path: PathBuf| {
-            sandbox.is_machine_path(&path) || (path.starts_with(TEMP_DIR) && !sandbox.is_in_data_dir(&path))
+            sandbox.is_machine_path(&path) || (sandbox.is_temporary(&path) && !sandbox.is_in_data_dir(&path))
         };
         let is_on_machine = |dir_fd, name| path(dir_fd, name).is_some_and(is_searched);
         let is_outside_data_dir = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !sandbox.is_in_data_dir(&path));
@@ -152,16 +152,19 @@ impl Thread {
     }
 
     /// Handles `getdents64`. The order of a real file system depends on its type and history, so the entries of each
-    /// call are sorted by the hash of their names, as on ext4. The machine's entries in `/tmp` are left out.
+    /// call are sorted by the hash of their names, as on ext4. Imported entries of the machine are left out.
     pub(super) fn list_directory(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, buffer: Ptr);
         let length = self.execute_call(call)?;
         let bytes = self.tracee.read_slice::<u8>(buffer, length as usize)?;
         let mut entries = split_entries(&bytes);
 
-        let is_imported = |entry: &&[u8]| self.machine.sandbox.is_imported(OsStr::from_bytes(entry_name(entry)));
-        if entries.iter().any(is_imported) && self.absolute_path(fd, "").as_deref() == Some(Path::new(TEMP_DIR)) {
-            entries.retain(|entry| !is_imported(entry));
+        let sandbox = &self.machine.sandbox;
+        if sandbox.has_imports()
+            && !entries.is_empty()
+            && let Some(dir) = self.absolute_path(fd, "")
+        {
+            entries.retain(|entry| !sandbox.is_imported(&dir.join(OsStr::from_bytes(entry_name(entry)))));
             // An empty result would mean the end of the directory.
             if entries.is_empty() {
                 return Ok(Outcome::Retry);

@@ -145,6 +145,9 @@ impl Thread {
                 let _ = socket.with_stream(|stream| stream.acknowledge_promptly());
             }
             (_, Object::Tcp(socket)) => socket.set_options(options),
+            ((libc::SOL_SOCKET, libc::SO_PASSCRED), Object::Unix(socket) | Object::Netlink(socket)) => {
+                socket.set_passes_credentials(is_enabled)
+            }
             ((libc::SOL_SOCKET, libc::SO_RCVBUF), Object::Udp(socket)) => {
                 socket.borrow_mut().set_receive_buffer(options.receive_buffer_bytes)
             }
@@ -199,6 +202,7 @@ impl Thread {
             }
             Object::Udp(socket) => self.connect_udp(&file, socket, address)?,
             Object::Unix(socket) => {
+                self.name_for_credentials(fd, socket)?;
                 let target = self.find_unix_socket(fd, address, length)?;
                 self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await?;
             }
@@ -311,6 +315,7 @@ fn describe_at_socket_level(file: &OpenFile, name: i32) -> Option<i32> {
         (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
         (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.is_listening().into(),
         (libc::SO_ACCEPTCONN, Object::Unix(socket)) => socket.is_listening().into(),
+        (libc::SO_PASSCRED, Object::Unix(socket)) => socket.passes_credentials().into(),
         (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
         (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => {
             let requested = file.option(key).and_then(|value| value.first_chunk().copied());

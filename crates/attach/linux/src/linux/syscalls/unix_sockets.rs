@@ -1,11 +1,11 @@
-//! The names of Unix sockets, and the descriptors that their messages carry.
+//! The names of Unix sockets, and the descriptors and credentials that their messages carry.
 
 use super::files::proc_entry;
 use super::{Fd, Ptr};
 use crate::error::cannot;
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
-use crate::linux::thread::{SyscallError, Thread, unsupported};
-use crate::linux::unix::UnixSocket;
+use crate::linux::thread::{SyscallError, Thread};
+use crate::linux::unix::{Ancillary, SenderIds, UnixSocket};
 use nix::errno::Errno;
 use nix::libc;
 use rustix::net::{self, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix};
@@ -26,6 +26,16 @@ const FAMILY_BYTES: usize = 2;
 pub(super) struct ControlBuffer {
     pub address: Ptr,
     pub length: u64,
+}
+
+impl ControlBuffer {
+    /// Returns the part of the buffer that follows its first `bytes`.
+    pub(super) fn after(self, bytes: u64) -> ControlBuffer {
+        ControlBuffer {
+            address: self.address + bytes,
+            length: self.length - bytes,
+        }
+    }
 }
 
 /// The control data that a program has received.
@@ -66,9 +76,8 @@ impl Thread {
     ) -> Result<Vec<u8>, SyscallError> {
         let mut name = self.read_unix_address(address, length)?;
         if name.len() <= FAMILY_BYTES {
-            // The socket has asked for any name. The kernel would choose a random one, so derive an abstract name
-            // instead.
-            name.extend(format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?).bytes());
+            // The socket has asked for any name.
+            name = self.automatic_name(fd)?;
         } else {
             self.execute(Sysno::bind, &[fd as u64, address, length.into()])?;
             // Give a path the form in which `find_unix_socket` looks it up.
@@ -82,6 +91,29 @@ impl Thread {
             .borrow_mut()
             .insert(name.clone(), Rc::downgrade(file));
         Ok(name)
+    }
+
+    /// Returns an abstract name for the socket `fd`. The kernel would choose a random one.
+    fn automatic_name(&self, fd: Fd) -> Result<Vec<u8>, Errno> {
+        let family = (libc::AF_UNIX as u16).to_ne_bytes();
+        let name = format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?);
+        Ok([&family, name.as_bytes()].concat())
+    }
+
+    /// Gives a name to a socket with `SO_PASSCRED` that has none, as Linux does before it connects or sends a datagram.
+    pub(super) fn name_for_credentials(&self, fd: Fd, socket: &UnixSocket<PassedFile>) -> Result<(), Errno> {
+        if !socket.passes_credentials() || socket.has_name() {
+            return Ok(());
+        }
+
+        let file = self.process.file(fd).ok_or(Errno::EBADF)?;
+        let name = self.automatic_name(fd)?;
+        socket.set_address(name.clone());
+        self.machine
+            .unix_sockets
+            .borrow_mut()
+            .insert(name, Rc::downgrade(&file));
+        Ok(())
     }
 
     /// Returns the socket that `fd` reaches at a `sockaddr_un`. No service of the real machine is reachable.
@@ -131,32 +163,73 @@ impl Thread {
         .await
     }
 
-    /// Returns the descriptors in the control data of a message that is being sent.
-    pub(super) fn read_passed_files(&self, control: ControlBuffer) -> Result<Vec<PassedFile>, SyscallError> {
+    /// Returns the descriptors and credentials of a message that is being sent with this control data.
+    pub(super) fn read_ancillary(&self, control: ControlBuffer) -> Result<Ancillary<PassedFile>, SyscallError> {
+        let credentials = self.process.credentials.get().unwrap_or_default();
+        let own_ids = self.process.sandbox_id().map(|process| SenderIds {
+            process,
+            user: credentials.user.real,
+            group: credentials.group.real,
+        });
+        let mut ancillary = Ancillary {
+            own_ids,
+            ..Ancillary::default()
+        };
+
         let end = control.address.saturating_add(control.length);
         let mut address = control.address;
-        let mut files = Vec::new();
-
         while end.saturating_sub(address) >= CONTROL_HEADER_BYTES {
             // Each control message is a `struct cmsghdr`, followed by its data and by padding to whole words.
             let [message_bytes, _, level, kind] = self.tracee.read::<[i32; 4]>(address)?;
             let message_bytes = message_bytes as u64;
-            let data_bytes = message_bytes.checked_sub(CONTROL_HEADER_BYTES).ok_or(Errno::EINVAL)?;
-            let count = data_bytes as usize / size_of::<Fd>();
-            if level != libc::SOL_SOCKET || kind != libc::SCM_RIGHTS {
-                return Err(unsupported("passing credentials over a Unix socket"));
-            }
-            if files.len() + count > MAX_PASSED_FILES {
-                return Err(Errno::EINVAL.into());
-            }
+            let data_bytes = message_bytes.checked_sub(CONTROL_HEADER_BYTES).ok_or(Errno::EINVAL)? as usize;
+            let data = address + CONTROL_HEADER_BYTES;
 
-            for fd in self.tracee.read_slice::<Fd>(address + CONTROL_HEADER_BYTES, count)? {
-                let file = self.process.leader.copy_descriptor(fd)?;
-                files.push((Rc::new(file), self.process.descriptor(fd)));
+            match (level, kind) {
+                (libc::SOL_SOCKET, libc::SCM_RIGHTS) => {
+                    self.read_passed_files(data, data_bytes / size_of::<Fd>(), &mut ancillary.files)?
+                }
+                (libc::SOL_SOCKET, libc::SCM_CREDENTIALS) if data_bytes == size_of::<libc::ucred>() => {
+                    ancillary.claimed_ids = Some(self.read_claimed_ids(data)?)
+                }
+                (libc::SOL_SOCKET, _) => return Err(Errno::EINVAL.into()),
+                // Linux ignores the messages of other protocols.
+                _ => {}
             }
             address += message_bytes.next_multiple_of(8);
         }
-        Ok(files)
+        Ok(ancillary)
+    }
+
+    /// Appends the files of the `count` descriptors at `address` to `files`.
+    fn read_passed_files(&self, address: Ptr, count: usize, files: &mut Vec<PassedFile>) -> Result<(), SyscallError> {
+        if files.len() + count > MAX_PASSED_FILES {
+            return Err(Errno::EINVAL.into());
+        }
+
+        for fd in self.tracee.read_slice::<Fd>(address, count)? {
+            let file = self.process.leader.copy_descriptor(fd)?;
+            files.push((Rc::new(file), self.process.descriptor(fd)));
+        }
+        Ok(())
+    }
+
+    /// Reads the `struct ucred` that the process wants to send. Only root may claim IDs other than its own.
+    fn read_claimed_ids(&self, address: Ptr) -> Result<SenderIds, Errno> {
+        let [process, user, group] = self.tracee.read::<[u32; 3]>(address)?;
+        if user == u32::MAX || group == u32::MAX {
+            return Err(Errno::EINVAL);
+        }
+
+        let own = self.process.credentials.get().unwrap_or_default();
+        let is_own_process = self.process.sandbox_id() == Some(process);
+        let are_own_ids = is_own_process && own.user.contains(user) && own.group.contains(group);
+        if !are_own_ids && own.user.effective != 0 {
+            return Err(Errno::EPERM);
+        }
+
+        self.machine.process(process).ok_or(Errno::ESRCH)?;
+        Ok(SenderIds { process, user, group })
     }
 
     /// Gives the thread descriptors for the files of a message that it has received on `fd`.
