@@ -9,7 +9,7 @@ macro_rules! embed {
 
 /// The system files, as (name, TOML text) pairs.
 pub static SYSTEM_FILES: &[(&str, &str)] = embed!("systems", ".toml":
-    "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
+    "corosync", "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
     "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
     "nats", "nats-alone", "nats-always", "patroni", "postgres", "postgres-async", "postgres-standby",
     "postgres-standby-sync", "rabbitmq",

@@ -14,6 +14,7 @@ from socket import (
     IPPROTO_IPV6,
     IPV6_RECVPKTINFO,
     MSG_DONTWAIT,
+    MSG_ERRQUEUE,
     MSG_OOB,
     MSG_WAITALL,
     SHUT_WR,
@@ -481,6 +482,17 @@ def udp_to_closed_port(report):
     client = socket(type=SOCK_DGRAM)
     client.connect(PEER)
     return at(0.4) or send(client), time.sleep(0.2) or events(client), report(client), receive(client)
+
+
+@probe(variants={"open_port": PORT, "closed_port": PORT + 1})
+def udp_error_queue(port):
+    ip_recverr = 11
+    sender = socket(type=SOCK_DGRAM)
+    sender.setsockopt(IPPROTO_IP, ip_recverr, 1)
+    sender.bind(("127.0.0.1", PORT))
+    sender.sendto(b"x", ("127.0.0.1", port))
+    time.sleep(0.1)
+    return attempt(sender.recvmsg, 9, 256, MSG_ERRQUEUE), receive(sender)
 
 
 def send_datagrams(_):

@@ -260,6 +260,10 @@ impl Thread {
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EINVAL);
         }
+        // Despite `IP_RECVERR`, the queue of errors is always empty, as on a network that drops ICMP messages.
+        if transfer.has_flag(libc::MSG_ERRQUEUE) && matches!(file.object, Object::Tcp(_) | Object::Udp(_)) {
+            return Err(Errno::EAGAIN.into());
+        }
 
         let received = self.receive(fd, &file, &mut transfer).await?;
         if let Some(header) = transfer.header {
