@@ -8,5 +8,6 @@ mod environment;
 mod faults;
 mod limits;
 mod paths;
+mod sequences;
 mod simulation;
 mod spinning;

@@ -1,7 +1,8 @@
 //! The open files that the simulator implements.
 //!
-//! Each has a placeholder in the kernel, usually a Unix socket. The placeholder reserves the number of the
-//! descriptor and holds its close-on-exec flag.
+//! Each has a placeholder in the kernel: a file of the same kind or, for any socket, a Unix socket. The placeholder
+//! reserves the number of the descriptor and holds its close-on-exec flag. The kernel also checks the arguments that
+//! create it, and responds to the calls that the simulator leaves alone.
 
 use super::clock::Timer;
 use super::counter::Counter;
@@ -17,7 +18,7 @@ use super::unix::{self, Ancillary, UnixSocket};
 use crate::output::Output;
 use crate::pipe::{PipeReader, PipeWriter, ReadMode};
 use nix::errno::Errno;
-use nix::libc::{O_NONBLOCK, SOCK_STREAM};
+use nix::libc::{self, O_APPEND, O_NONBLOCK, SOCK_STREAM};
 use nix::poll::PollFlags;
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -25,6 +26,9 @@ use std::fs::File;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Waker;
+
+/// The flags that `F_SETFL` changes.
+const STATUS_FLAGS: i32 = O_NONBLOCK | O_APPEND;
 
 /// What a descriptor refers to, unless it is a file that the kernel handles alone.
 #[derive(Clone)]
@@ -57,7 +61,8 @@ pub(super) struct OpenFile {
     /// The address that the socket is bound to, if no peer can reach it: `[::]` with `IPV6_V6ONLY`, or an address that
     /// the host lacks. On the simulated network, the socket has an ephemeral port of the loopback interface instead.
     pub unreachable_address: Cell<Option<SocketAddr>>,
-    pub is_nonblocking: Cell<bool>,
+    /// The flags of open(2) that are among [`STATUS_FLAGS`].
+    status_flags: Cell<i32>,
     /// The socket options that the program has set.
     pub options: RefCell<BTreeMap<OptionKey, Vec<u8>>>,
 }
@@ -70,9 +75,27 @@ impl OpenFile {
             inode,
             family: Cell::default(),
             unreachable_address: Cell::default(),
-            is_nonblocking: Cell::new(flags & O_NONBLOCK != 0),
+            status_flags: Cell::new(flags & STATUS_FLAGS),
             options: RefCell::default(),
         }
+    }
+
+    /// Returns the access mode and the status flags (`F_GETFL`).
+    pub(super) fn flags(&self) -> i32 {
+        let access = match self.object {
+            Object::PipeReader(_) | Object::Inotify(_) => libc::O_RDONLY,
+            Object::PipeWriter(_) | Object::Output(_) => libc::O_WRONLY,
+            _ => libc::O_RDWR,
+        };
+        access | self.status_flags.get()
+    }
+
+    pub(super) fn set_flags(&self, flags: i32) {
+        self.status_flags.set(flags & STATUS_FLAGS);
+    }
+
+    pub(super) fn is_nonblocking(&self) -> bool {
+        self.status_flags.get() & O_NONBLOCK != 0
     }
 
     /// Returns the target of the file's link in `/proc/PID/fd`.
@@ -157,6 +180,24 @@ pub(super) enum Object {
 }
 
 impl Object {
+    /// Fails if this kind of file cannot be read.
+    pub(super) fn check_readable(&self) -> Result<(), Errno> {
+        match self {
+            Object::PipeWriter(_) | Object::Output(_) => Err(Errno::EBADF),
+            Object::Epoll(_) => Err(Errno::EINVAL),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if this kind of file cannot be written.
+    pub(super) fn check_writable(&self) -> Result<(), Errno> {
+        match self {
+            Object::PipeReader(_) | Object::Inotify(_) => Err(Errno::EBADF),
+            Object::Epoll(_) | Object::SignalFd(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads without blocking. A datagram is returned whole.
     pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Message, Errno> {
         let bytes = match self {
@@ -173,8 +214,7 @@ impl Object {
             Object::EventFd(counter) => counter.read(max_bytes),
             Object::Inotify(inotify) => inotify.read(max_bytes),
             Object::TimerFd { expiries, .. } => expiries.read(max_bytes),
-            Object::PipeWriter(_) => Err(Errno::EBADF),
-            Object::Epoll(_) | Object::SignalFd(_) | Object::Output(_) => Err(Errno::EINVAL),
+            _ => Err(Errno::EINVAL),
         };
         bytes.map(Message::from)
     }
@@ -194,21 +234,19 @@ impl Object {
                 output.write(bytes);
                 Ok(bytes.len())
             }
-            Object::PipeReader(_) | Object::Inotify(_) => Err(Errno::EBADF),
-            Object::Epoll(_) | Object::Netlink(_) | Object::SignalFd(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
+            _ => Err(Errno::EINVAL),
         }
     }
 
-    /// Returns the number of bytes that the next read can return (`FIONREAD`).
-    pub(super) fn unread_bytes(&self) -> usize {
+    /// Returns the number of bytes that wait in a socket or a pipe (`FIONREAD`). Only the first datagram counts.
+    pub(super) fn unread_bytes(&self) -> Result<usize, Errno> {
         match self {
-            Object::Tcp(socket) => socket.with_stream(|stream| stream.unread_bytes()).unwrap_or(0),
-            Object::PipeWriter(PipeWriter(pipe)) => pipe.unread_bytes(),
-            Object::Inotify(inotify) => inotify.unread_bytes(),
-            Object::EventFd(_) | Object::TimerFd { .. } => 0,
-            _ => self
-                .read(usize::MAX, ReadMode::Peek)
-                .map_or(0, |message| message.bytes.len()),
+            Object::Tcp(socket) if socket.is_listening() => Err(Errno::EINVAL),
+            Object::Tcp(socket) => Ok(socket.with_stream(|stream| stream.unread_bytes()).unwrap_or(0)),
+            Object::Udp(socket) => Ok(socket.borrow_mut().unread_bytes()),
+            Object::Unix(socket) | Object::Netlink(socket) => socket.unread_bytes(),
+            Object::PipeReader(PipeReader(pipe)) | Object::PipeWriter(PipeWriter(pipe)) => Ok(pipe.unread_bytes()),
+            _ => Ok(0),
         }
     }
 
@@ -217,6 +255,26 @@ impl Object {
             self,
             Object::Unix(_) | Object::Netlink(_) | Object::Tcp(_) | Object::Udp(_)
         )
+    }
+
+    pub(super) fn is_pipe(&self) -> bool {
+        matches!(self, Object::PipeReader(_) | Object::PipeWriter(_) | Object::Output(_))
+    }
+
+    /// Returns `true` if this is the reading end of the pipe to which `other` writes.
+    pub(super) fn is_same_pipe(&self, other: &Object) -> bool {
+        matches!((self, other), (Object::PipeReader(reader), Object::PipeWriter(writer)) if Rc::ptr_eq(&reader.0, &writer.0))
+    }
+
+    /// Returns the type and the permissions of the file (`st_mode`).
+    pub(super) fn mode(&self) -> u32 {
+        if self.is_socket() {
+            libc::S_IFSOCK | 0o777
+        } else if self.is_pipe() {
+            libc::S_IFIFO | 0o600
+        } else {
+            0o600
+        }
     }
 
     /// Returns whether reads and writes transfer whole messages.

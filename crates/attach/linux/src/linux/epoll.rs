@@ -1,9 +1,12 @@
 //! The interest list of an epoll instance. See epoll(7).
 
-use super::readiness::READABLE;
+use super::readiness::{ALWAYS_REPORTED, READABLE};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
-use nix::libc::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD, EPOLLET, EPOLLONESHOT};
+use nix::libc::{
+    EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD, EPOLLERR, EPOLLET, EPOLLEXCLUSIVE, EPOLLHUP, EPOLLIN, EPOLLONESHOT,
+    EPOLLOUT, EPOLLWAKEUP,
+};
 use nix::poll::PollFlags;
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -15,15 +18,13 @@ use std::task::{Wake, Waker};
 /// A `struct epoll_event`: the events, and two words of data.
 pub(super) type Event = [u32; 3];
 
+/// The flags that an entry with `EPOLLEXCLUSIVE` may have.
+const EXCLUSIVE_FLAGS: i32 = EPOLLEXCLUSIVE | EPOLLIN | EPOLLOUT | EPOLLERR | EPOLLHUP | EPOLLWAKEUP | EPOLLET;
+
 /// An open file that can be polled.
 pub(super) trait Pollable {
     /// Returns the current events, and wakes `waker` when they may have changed.
     fn poll(&self, waker: &Waker) -> PollFlags;
-
-    /// Returns the events among `interest`, together with errors and hang-ups, which are always reported.
-    fn poll_for(&self, interest: PollFlags, waker: &Waker) -> PollFlags {
-        self.poll(waker) & (interest | PollFlags::POLLERR | PollFlags::POLLHUP)
-    }
 }
 
 /// An epoll instance.
@@ -84,7 +85,7 @@ impl Entry {
         is_marked.store(false, Relaxed);
         let waker = Waker::from(self.candidate.clone());
         let file = self.file.upgrade()?;
-        let events = file.poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
+        let events = file.poll(&waker) & (PollFlags::from_bits_retain(interest as i16) | ALWAYS_REPORTED);
         if events.is_empty() {
             return None;
         }
@@ -101,6 +102,11 @@ impl Entry {
 impl Epoll {
     /// Adds, modifies or removes an entry. See epoll_ctl(2).
     pub(super) fn control(&self, operation: i32, fd: i32, file: Rc<dyn Pollable>, event: Event) -> Result<(), Errno> {
+        let flags = event[0] as i32;
+        if flags & EPOLLEXCLUSIVE != 0 && (operation == EPOLL_CTL_MOD || flags & !EXCLUSIVE_FLAGS != 0) {
+            return Err(Errno::EINVAL);
+        }
+
         let mut entries = self.entries.borrow_mut();
         entries.retain(|entry| entry.file.strong_count() > 0);
 
@@ -117,6 +123,7 @@ impl Epoll {
 
         let entry = &mut entries[index];
         entry.event = match (operation, entry.event) {
+            (EPOLL_CTL_MOD, Some(_)) if entry.has_flag(EPOLLEXCLUSIVE) => return Err(Errno::EINVAL),
             (EPOLL_CTL_ADD, None) | (EPOLL_CTL_MOD, Some(_)) => Some(event),
             (EPOLL_CTL_DEL, Some(_)) => None,
             (EPOLL_CTL_ADD, Some(_)) => return Err(Errno::EEXIST),
@@ -154,11 +161,7 @@ impl Epoll {
     /// Returns whether there are events to take, and wakes `waker` when that may have changed.
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        // The entries are already borrowed if the instance contains itself.
-        let has_events = self
-            .entries
-            .try_borrow_mut()
-            .is_ok_and(|entries| entries.iter().any(|entry| entry.poll().is_some()));
+        let has_events = self.entries.borrow().iter().any(|entry| entry.poll().is_some());
         if has_events { READABLE } else { PollFlags::empty() }
     }
 }

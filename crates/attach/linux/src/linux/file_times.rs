@@ -22,11 +22,11 @@ const MODIFIED: usize = 11;
 const CHANGED: usize = 13;
 
 /// Returns the status of a pipe or socket with this file type.
-pub(super) fn special_file(file_type: u32, inode: u64) -> Stat {
+pub(super) fn special_file(mode: u32, inode: u64) -> Stat {
     let mut stat = Stat::default();
     stat[INODE] = inode;
     stat[LINKS] = 1;
-    stat[MODE] = u64::from(file_type | 0o600);
+    stat[MODE] = mode.into();
     stat[BLOCK_SIZE] = 4096;
     stat
 }

@@ -46,7 +46,7 @@ impl Inotify {
         self.unread_bytes.set(queued_bytes);
     }
 
-    pub(super) fn unread_bytes(&self) -> usize {
+    fn unread_bytes(&self) -> usize {
         self.unread_bytes.get()
     }
 

@@ -13,6 +13,7 @@ use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT, diagnose};
 use super::signals::{SignalState, StopEvent};
 use super::tracee::Tracee;
+use super::unix::SocketName;
 use crate::child::ChildEnds;
 use crate::command::ResolvedCommand;
 use crate::error::cannot;
@@ -80,7 +81,7 @@ pub(super) struct Machine {
     pub has_simulated_disk: bool,
     pub signals: Rc<SignalState>,
     /// The Unix sockets that have a name, by their `sockaddr_un`.
-    pub unix_sockets: RefCell<BTreeMap<Vec<u8>, Weak<OpenFile>>>,
+    pub unix_sockets: RefCell<BTreeMap<SocketName, Weak<OpenFile>>>,
     pub inotify_instances: RefCell<Vec<Weak<Inotify>>>,
     /// The inode number of the last simulated file that was opened.
     last_inode: Cell<u64>,

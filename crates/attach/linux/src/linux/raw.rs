@@ -57,8 +57,9 @@ std::arch::global_asm!(
     ".hidden schism_clock_code",
     "schism_clock_code:",
     "2:",
-    // clock_gettime(clock, timespec). The mask selects the wall clocks.
-    "call 6f; cmp edi, 31; ja 3f; mov ecx, {wall_clocks}; bt ecx, edi; jnc 3f; add rax, [rip + 2b + {page} + 16]",
+    // clock_gettime(clock, timespec). No clock has the ID 10, or one above 11. The mask selects the wall clocks.
+    "cmp edi, 9; jle 3f; cmp edi, 11; je 3f; push -{einval}; pop rax; ret",
+    "3: call 6f; cmp edi, 31; ja 3f; mov ecx, {wall_clocks}; bt ecx, edi; jnc 3f; add rax, [rip + 2b + {page} + 16]",
     "3: xor edx, edx; mov ecx, 1000000000; div rcx; mov [rsi], rax; mov [rsi + 8], rdx; xor eax, eax; ret",
     // gettimeofday(timeval, timezone)
     ".org 2b + 64",
@@ -91,6 +92,7 @@ std::arch::global_asm!(
     wall_clocks = const WALL_CLOCKS,
     getcpu = const libc::SYS_getcpu,
     sched_yield = const libc::SYS_sched_yield,
+    einval = const libc::EINVAL,
     enosys = const libc::ENOSYS,
 );
 

@@ -2,17 +2,40 @@
 
 use crate::pipe::{PipeReader, PipeWriter};
 use nix::errno::Errno;
+use nix::libc::{SHUT_RD, SHUT_RDWR, SHUT_WR};
 use nix::poll::PollFlags;
 use schism_sim::network::stream::Readiness;
 use std::io::ErrorKind;
 use std::task::Waker;
 
 /// The peer has shut down its writing half (`POLLRDHUP`), which nix does not define.
-const POLLRDHUP: PollFlags = PollFlags::from_bits_retain(nix::libc::POLLRDHUP);
+pub(super) const POLLRDHUP: PollFlags = PollFlags::from_bits_retain(nix::libc::POLLRDHUP);
 /// The events that hold when a read would not block.
 pub(super) const READABLE: PollFlags = PollFlags::POLLIN.union(PollFlags::POLLRDNORM);
 /// The events that hold when a write would not block.
 pub(super) const WRITABLE: PollFlags = PollFlags::POLLOUT.union(PollFlags::POLLWRNORM);
+/// The events that poll(2) and epoll(7) report without being asked for them.
+pub(super) const ALWAYS_REPORTED: PollFlags = PollFlags::POLLERR.union(PollFlags::POLLHUP);
+
+/// The directions of a socket that shutdown(2) ends.
+#[derive(Clone, Copy, Default)]
+pub(super) struct ShutDown {
+    pub reads: bool,
+    pub writes: bool,
+}
+
+impl ShutDown {
+    /// Decodes the second argument of shutdown(2).
+    pub(super) fn decode(how: i32) -> Result<ShutDown, Errno> {
+        if !(SHUT_RD..=SHUT_RDWR).contains(&how) {
+            return Err(Errno::EINVAL);
+        }
+        Ok(ShutDown {
+            reads: how != SHUT_WR,
+            writes: how != SHUT_RD,
+        })
+    }
+}
 
 /// Returns the events of a connected socket.
 pub(super) fn socket_events(readiness: Readiness) -> PollFlags {

@@ -3,15 +3,16 @@
 //! A host is like a Linux host whose interfaces have no IPv6 addresses. A socket of the IPv6 family can bind to `::`, and
 //! it reaches IPv4 peers through addresses such as `::ffff:10.0.0.1` (RFC 3493, section 3.7).
 
-use super::tracee::Tracee;
 use nix::errno::Errno;
-use nix::libc::{AF_INET, AF_INET6};
+use nix::libc::{AF_INET, AF_INET6, sockaddr_in};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The offsets of the fields in `struct sockaddr_in` and `struct sockaddr_in6`.
 const PORT_OFFSET: usize = 2;
 const IPV4_OFFSET: usize = 4;
 const IPV6_OFFSET: usize = 8;
+/// The length of a `struct sockaddr_in6` without its scope, as in RFC 2133.
+const MIN_IPV6_BYTES: usize = 24;
 
 /// How the addresses of the simulated network, which are all IPv4, appear to the program that has a socket.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -57,16 +58,25 @@ pub(super) fn to_ipv4(address: SocketAddr) -> Option<SocketAddr> {
     Some((ip, address.port()).into())
 }
 
-/// Reads the `sockaddr` that a program has passed for a socket of `family`.
-pub(super) fn read(tracee: Tracee, address: u64, family: Family) -> Result<SocketAddr, Errno> {
-    let mut bytes = tracee.read_slice::<u8>(address, IPV6_OFFSET)?;
-    if domain(&bytes) == Some(AF_INET6) && family != Family::Ipv4 {
-        bytes.extend(tracee.read::<[u8; 16]>(address + IPV6_OFFSET as u64)?);
+/// Parses the `sockaddr` that a program has passed for a socket of `family`.
+pub(super) fn parse(sockaddr: &[u8], family: Family) -> Result<SocketAddr, Errno> {
+    let is_ipv6 = domain(sockaddr) == Some(AF_INET6);
+    let min_bytes = if is_ipv6 {
+        MIN_IPV6_BYTES
+    } else {
+        size_of::<sockaddr_in>()
+    };
+    if is_ipv6 && family == Family::Ipv4 {
+        return Err(Errno::EAFNOSUPPORT);
     }
-    decode(&bytes).ok_or(Errno::EAFNOSUPPORT)
+    if sockaddr.len() < min_bytes {
+        return Err(Errno::EINVAL);
+    }
+    decode(sockaddr).ok_or(Errno::EAFNOSUPPORT)
 }
 
-fn domain(sockaddr: &[u8]) -> Option<i32> {
+/// Returns the first field of a `sockaddr`.
+pub(super) fn domain(sockaddr: &[u8]) -> Option<i32> {
     Some(u16::from_ne_bytes(*sockaddr.first_chunk()?).into())
 }
 

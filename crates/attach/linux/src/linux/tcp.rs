@@ -1,7 +1,7 @@
 //! A TCP socket of a process, on the simulated network.
 
 use super::incoming::{Incoming, UNBOUND};
-use super::readiness::{WRITABLE, socket_events, to_errno};
+use super::readiness::{ShutDown, WRITABLE, socket_events, to_errno};
 use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
@@ -26,6 +26,8 @@ pub(super) const LISTENING: u8 = 10;
 pub(super) struct TcpSocket {
     state: RefCell<State>,
     options: Cell<TcpOptions>,
+    /// Whether a call of connect(2) has started an attempt, and no later one has reported its result.
+    is_result_unreported: Cell<bool>,
     /// Notified when the state or the readiness of the stream changes.
     waiters: Arc<WaitQueue>,
 }
@@ -135,14 +137,19 @@ impl TcpSocket {
         let accepted = TcpSocket {
             state: RefCell::new(State::Connected(stream)),
             options: self.options.clone(),
-            waiters: Arc::default(),
+            ..TcpSocket::default()
         };
         Ok((Rc::new(accepted), peer))
     }
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
     pub(super) fn connect(self: &Rc<Self>, host: &Host, peer: SocketAddr) -> Result<(), Errno> {
+        let is_connected = matches!(*self.state.borrow(), State::Connected(_));
+        if is_connected && self.is_result_unreported.take() {
+            return Ok(());
+        }
         let socket = self.take_unconnected_socket()?;
+        self.is_result_unreported.set(true);
 
         let this = Rc::downgrade(self);
         let bound_address = socket.local_addr();
@@ -198,12 +205,18 @@ impl TcpSocket {
     }
 
     pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Vec<u8>, Errno> {
+        // Even a call without a buffer waits for data.
+        if max_bytes == 0 {
+            return self.read(1, ReadMode::Peek).map(|_| Vec::new());
+        }
+
         let peeks = mode == ReadMode::Peek;
         let mut bytes = Vec::new();
         let result = self.with_stream(|stream| stream.try_read(max_bytes, peeks, |piece| bytes.extend(piece)));
         match result {
             Ok(Ok(())) => Ok(bytes),
             Ok(Err(kind)) => Err(to_errno(kind)),
+            Err(_) if matches!(*self.state.borrow(), State::Failed(None)) => Ok(bytes),
             Err(not_connected) => Err(self.take_error().unwrap_or(not_connected)),
         }
     }
@@ -215,18 +228,22 @@ impl TcpSocket {
         }
     }
 
-    /// Ends the streams that `how` selects. See shutdown(2).
-    pub(super) fn shutdown(&self, how: i32) -> Result<(), Errno> {
+    /// Ends one or both streams. See shutdown(2).
+    pub(super) fn shutdown(&self, directions: ShutDown) -> Result<(), Errno> {
+        if self.is_listening() && !directions.reads {
+            return Ok(());
+        }
         if matches!(*self.state.borrow(), State::Listening(..) | State::Connecting(_)) {
             self.set_state(State::default());
             return Ok(());
         }
 
+        self.peer_address()?;
         self.with_stream(|stream| {
-            if how != nix::libc::SHUT_WR {
+            if directions.reads {
                 stream.shutdown_read();
             }
-            if how != nix::libc::SHUT_RD {
+            if directions.writes {
                 stream.shutdown_write();
             }
         })
@@ -244,10 +261,12 @@ impl TcpSocket {
     }
 
     pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
-        let State::Connected(stream) = &*self.state.borrow() else {
-            return Err(Errno::ENOTCONN);
-        };
-        stream.peer_addr().map_err(|_| Errno::ENOTCONN)
+        match &*self.state.borrow() {
+            State::Connected(stream) if !stream.with_stream(Stream::has_ended) => {
+                stream.peer_addr().or(Err(Errno::ENOTCONN))
+            }
+            _ => Err(Errno::ENOTCONN),
+        }
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.

@@ -1,12 +1,14 @@
 //! A UDP socket of a process.
 
 use super::incoming::{Incoming, UNBOUND, complete};
-use super::readiness::WRITABLE;
+use super::readiness::{ShutDown, socket_events};
 use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
 use schism_sim::net;
+use schism_sim::network::stream::Readiness;
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Waker;
@@ -22,8 +24,13 @@ type Datagram = (Vec<u8>, SocketAddr);
 pub(super) struct UdpSocket {
     bound: Option<BoundSocket>,
     receive_buffer_bytes: Option<usize>,
-    /// The threads that wait for a datagram while the socket is not bound.
-    early_waiters: WaitQueue,
+    /// The datagrams that arrived before the peer last changed. The simulated socket would filter them by the new one.
+    accepted: VecDeque<Datagram>,
+    /// Whether the socket was bound by its first use, and not by the program.
+    is_bound_implicitly: bool,
+    shut_down: ShutDown,
+    /// Notified when the socket is bound, disconnected or shut down.
+    waiters: WaitQueue,
 }
 
 struct BoundSocket {
@@ -54,19 +61,49 @@ impl UdpSocket {
         });
 
         self.bound = Some(BoundSocket { socket, incoming });
-        self.early_waiters.notify();
+        self.waiters.notify();
         Ok(())
     }
 
     fn socket(&mut self) -> Result<&net::UdpSocket, Errno> {
         if self.bound.is_none() {
             self.bind(UNBOUND)?;
+            self.is_bound_implicitly = true;
         }
         Ok(&self.bound.as_ref().ok_or(Errno::EINVAL)?.socket)
     }
 
     pub(super) fn connect(&mut self, peer: SocketAddr) -> Result<(), Errno> {
+        self.accept_arrived();
         complete(self.socket()?.connect(peer))
+    }
+
+    fn accept_arrived(&mut self) {
+        let Some(BoundSocket { incoming, .. }) = &mut self.bound else {
+            return;
+        };
+        while let Some(Ok(_)) = incoming.peek() {
+            self.accepted.extend(incoming.take().and_then(Result::ok));
+        }
+    }
+
+    /// Forgets the peer. A socket that the program has not bound also loses its port.
+    pub(super) fn disconnect(&mut self) {
+        self.accept_arrived();
+        if std::mem::take(&mut self.is_bound_implicitly) {
+            self.bound = None;
+        } else if let Some(bound) = &self.bound {
+            bound.socket.disconnect();
+        }
+    }
+
+    /// Ends reads or writes. That takes effect even if the call fails because there is no peer, so programs use it to
+    /// wake a thread that receives.
+    pub(super) fn shutdown(&mut self, directions: ShutDown) -> Result<(), Errno> {
+        self.shut_down.reads |= directions.reads;
+        self.shut_down.writes |= directions.writes;
+        self.waiters.notify();
+        self.peer_address().map(drop)
     }
 
     /// Sends a datagram to `to`, or else to the connected peer.
@@ -74,9 +111,13 @@ impl UdpSocket {
         if bytes.len() > MAX_PAYLOAD_BYTES {
             return Err(Errno::EMSGSIZE);
         }
+        self.socket()?;
         let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
         if let Some(error) = self.take_error() {
             return Err(error);
+        }
+        if self.shut_down.writes {
+            return Err(Errno::EPIPE);
         }
 
         complete(self.socket()?.send_to(bytes, to))
@@ -102,12 +143,31 @@ impl UdpSocket {
             return Err(error);
         }
 
+        let accepted = match mode {
+            ReadMode::Peek => self.accepted.front().cloned(),
+            ReadMode::Consume => self.accepted.pop_front(),
+        };
+        if let Some(datagram) = accepted {
+            return Ok(datagram);
+        }
+
         let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
         let next = match mode {
             ReadMode::Peek => incoming.peek().cloned(),
             ReadMode::Consume => incoming.take(),
         };
         next.unwrap_or(Err(Errno::EAGAIN))
+    }
+
+    /// Returns the length of the first datagram, or 0.
+    pub(super) fn unread_bytes(&mut self) -> usize {
+        if let Some((bytes, _)) = self.accepted.front() {
+            return bytes.len();
+        }
+        match self.bound.as_mut().and_then(|bound| bound.incoming.peek()) {
+            Some(Ok((bytes, _))) => bytes.len(),
+            _ => 0,
+        }
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {
@@ -126,10 +186,17 @@ impl UdpSocket {
 
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
-        let Some(bound) = &mut self.bound else {
-            self.early_waiters.register(waker);
-            return WRITABLE;
-        };
-        bound.incoming.poll(waker) | WRITABLE
+        self.waiters.register(waker);
+        let events = socket_events(Readiness {
+            has_data: !self.accepted.is_empty(),
+            has_room: true,
+            is_read_closed: self.shut_down.reads,
+            is_write_closed: self.shut_down.writes,
+            has_error: false,
+        });
+        match &mut self.bound {
+            Some(bound) => events | bound.incoming.poll(waker),
+            None => events,
+        }
     }
 }

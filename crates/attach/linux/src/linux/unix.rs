@@ -1,21 +1,43 @@
 //! Unix sockets of all three types. See unix(7). `F` is a file that a message can carry.
 
-use super::readiness::{READABLE, WRITABLE, socket_events};
+use super::readiness::{ShutDown, socket_events};
 use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
-use nix::libc::{AF_UNIX, SHUT_RD, SHUT_WR, SOCK_DGRAM, SOCK_STREAM};
+use nix::libc::{AF_UNIX, SOCK_DGRAM, SOCK_SEQPACKET, SOCK_STREAM};
 use nix::poll::PollFlags;
 use schism_sim::network::stream::Readiness;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::Waker;
 
 /// The number of unread bytes at which writes block (`net.core.wmem_default`).
 pub(super) const CAPACITY_BYTES: usize = 212_992;
 /// The address of a socket without a name.
-const UNNAMED: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
+pub(super) const UNNAMED: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
+
+/// The name under which a host finds a socket.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SocketName {
+    Path(Vec<u8>),
+    /// Each type of socket has its own abstract names.
+    Abstract {
+        name: Vec<u8>,
+        socket_type: i32,
+    },
+}
+
+impl SocketName {
+    pub(super) fn new(sockaddr: &[u8], socket_type: i32) -> SocketName {
+        let name = sockaddr[UNNAMED.len()..].to_vec();
+        if name.starts_with(&[0]) {
+            SocketName::Abstract { name, socket_type }
+        } else {
+            SocketName::Path(name)
+        }
+    }
+}
 
 /// The sender of a message, as in `struct ucred`.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -81,6 +103,10 @@ struct Inbox<F> {
     unread_bytes: Cell<usize>,
     /// Whether either side has ended this direction.
     is_closed: Cell<bool>,
+    /// Whether the socket no longer exists.
+    is_dropped: Cell<bool>,
+    /// The peer of a connected datagram socket, which is the only socket that may send to it.
+    only_sender: RefCell<Option<Weak<Inbox<F>>>>,
     /// Whether the peer has closed its socket without reading everything.
     is_reset: Cell<bool>,
     /// The socket's `sockaddr`.
@@ -101,6 +127,8 @@ impl<F> Inbox<F> {
             messages: RefCell::default(),
             unread_bytes: Cell::new(0),
             is_closed: Cell::new(false),
+            is_dropped: Cell::new(false),
+            only_sender: RefCell::default(),
             is_reset: Cell::new(false),
             address: RefCell::new(UNNAMED.to_vec()),
             owner,
@@ -123,6 +151,20 @@ impl<F> Inbox<F> {
         self.writers.notify();
     }
 
+    fn is_connected_to(&self, other: &Rc<Inbox<F>>) -> bool {
+        let peer = self.only_sender.borrow();
+        peer.as_ref().is_some_and(|peer| peer.ptr_eq(&Rc::downgrade(other)))
+    }
+
+    /// Fails if this socket is connected to one other than `sender`.
+    fn check_sender(&self, sender: &Rc<Inbox<F>>) -> Result<(), Errno> {
+        if self.only_sender.borrow().is_none() || self.is_connected_to(sender) {
+            Ok(())
+        } else {
+            Err(Errno::EPERM)
+        }
+    }
+
     fn is_full(&self) -> bool {
         self.unread_bytes.get() >= CAPACITY_BYTES
     }
@@ -133,6 +175,7 @@ pub(super) struct UnixSocket<F> {
     pub socket_type: i32,
     inbox: Rc<Inbox<F>>,
     peer: RefCell<Option<Rc<Inbox<F>>>>,
+    is_write_shut_down: Cell<bool>,
     /// The number of connections that may wait to be accepted, if the socket listens.
     backlog_capacity: Cell<Option<usize>>,
     backlog: RefCell<VecDeque<UnixSocket<F>>>,
@@ -144,6 +187,7 @@ impl<F: Clone> UnixSocket<F> {
             socket_type,
             inbox: Rc::new(Inbox::new(owner)),
             peer: None.into(),
+            is_write_shut_down: false.into(),
             backlog_capacity: None.into(),
             backlog: RefCell::default(),
         }
@@ -151,9 +195,34 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Connects two new sockets to each other.
     pub(super) fn join(&self, other: &UnixSocket<F>) {
-        self.peer.replace(Some(other.inbox.clone()));
-        other.peer.replace(Some(self.inbox.clone()));
+        self.set_peer(Some(&other.inbox));
+        other.set_peer(Some(&self.inbox));
         self.inbox.readers.notify();
+    }
+
+    /// Replaces the peer. A datagram socket discards what an earlier one has sent.
+    fn set_peer(&self, peer: Option<&Rc<Inbox<F>>>) {
+        self.inbox.only_sender.replace(peer.map(Rc::downgrade));
+        let Some(earlier) = self.peer.replace(peer.cloned()) else {
+            return;
+        };
+        if peer.is_some_and(|peer| Rc::ptr_eq(peer, &earlier)) {
+            return;
+        }
+
+        let discarded = self.inbox.messages.take();
+        self.inbox.unread_bytes.set(0);
+        self.inbox.writers.notify();
+        if !discarded.is_empty() && earlier.is_connected_to(&self.inbox) {
+            earlier.is_reset.set(true);
+            earlier.readers.notify();
+        }
+    }
+
+    /// Removes the peer of a datagram socket.
+    pub(super) fn disconnect(&self) {
+        assert_eq!(self.socket_type, SOCK_DGRAM);
+        self.set_peer(None);
     }
 
     pub(super) fn set_address(&self, address: Vec<u8>) {
@@ -207,7 +276,10 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     pub(super) fn accept(&self) -> Result<UnixSocket<F>, Errno> {
-        if !self.is_listening() || self.inbox.is_closed.get() {
+        if self.socket_type == SOCK_DGRAM {
+            return Err(Errno::EOPNOTSUPP);
+        }
+        if !self.is_listening() {
             return Err(Errno::EINVAL);
         }
 
@@ -229,16 +301,23 @@ impl<F: Clone> UnixSocket<F> {
             return Err(Errno::EPROTOTYPE);
         }
         if self.socket_type == SOCK_DGRAM {
-            self.peer.replace(Some(to.inbox.clone()));
+            to.inbox.check_sender(&self.inbox)?;
+            self.set_peer(Some(&to.inbox));
             return Ok(());
         }
 
+        let backlog_capacity = to.backlog_capacity.get().ok_or(Errno::ECONNREFUSED)?;
+        if to.inbox.is_closed.get() {
+            return Err(Errno::ECONNREFUSED);
+        }
+        if to.backlog.borrow().len() >= backlog_capacity {
+            return Err(Errno::EAGAIN);
+        }
         if self.peer.borrow().is_some() {
             return Err(Errno::EISCONN);
         }
-        let backlog_capacity = to.backlog_capacity.get().ok_or(Errno::ECONNREFUSED)?;
-        if to.backlog.borrow().len() >= backlog_capacity {
-            return Err(Errno::EAGAIN);
+        if self.is_listening() {
+            return Err(Errno::EINVAL);
         }
 
         let accepted = UnixSocket::new(self.socket_type, to.inbox.owner);
@@ -256,6 +335,35 @@ impl<F: Clone> UnixSocket<F> {
         self.inbox.push(message);
     }
 
+    /// Takes the error that the peer has caused by closing its socket (`SO_ERROR`).
+    pub(super) fn take_error(&self) -> Option<Errno> {
+        self.inbox.is_reset.take().then_some(Errno::ECONNRESET)
+    }
+
+    /// Reports a reset, unless the socket is a stream. That does so only after its last byte has been read.
+    fn report_early_reset(&self) -> Result<(), Errno> {
+        if self.socket_type == SOCK_STREAM {
+            return Ok(());
+        }
+        self.take_error().map_or(Ok(()), Err)
+    }
+
+    fn lacks_connection(&self) -> bool {
+        self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none()
+    }
+
+    /// Fails if the state of this socket prevents sending to any other.
+    pub(super) fn check_can_send(&self) -> Result<(), Errno> {
+        self.report_early_reset()?;
+        if self.lacks_connection() {
+            Err(Errno::ENOTCONN)
+        } else if self.is_write_shut_down.get() {
+            Err(Errno::EPIPE)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
     pub(super) fn write(
         &self,
@@ -263,16 +371,19 @@ impl<F: Clone> UnixSocket<F> {
         ancillary: &Ancillary<F>,
         to: Option<&UnixSocket<F>>,
     ) -> Result<usize, Errno> {
+        self.check_can_send()?;
         let peer = match to {
             Some(to) if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
             Some(to) => to.inbox.clone(),
             None => self.peer.borrow().clone().ok_or(Errno::ENOTCONN)?,
         };
+        peer.check_sender(&self.inbox)?;
+        if self.socket_type == SOCK_DGRAM && peer.is_dropped.get() {
+            self.disconnect();
+            return Err(Errno::ECONNREFUSED);
+        }
         if peer.is_closed.get() {
-            return Err(match self.socket_type {
-                SOCK_DGRAM => Errno::ECONNREFUSED,
-                _ => Errno::EPIPE,
-            });
+            return Err(Errno::EPIPE);
         }
         if peer.is_full() {
             return Err(Errno::EAGAIN);
@@ -300,6 +411,11 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Reads without blocking. Unless the socket is a stream, a message is returned whole.
     pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Message<F>, Errno> {
+        match self.socket_type {
+            SOCK_STREAM if self.lacks_connection() => return Err(Errno::EINVAL),
+            SOCK_SEQPACKET if self.lacks_connection() => return Err(Errno::ENOTCONN),
+            _ => self.report_early_reset()?,
+        }
         if self.inbox.messages.borrow().is_empty() {
             return self.read_empty_inbox();
         }
@@ -314,13 +430,10 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Returns the end of the stream, or the reason why there is nothing to read.
     fn read_empty_inbox(&self) -> Result<Message<F>, Errno> {
-        let was_reset = self.inbox.is_reset.take();
-        if was_reset {
-            Err(Errno::ECONNRESET)
-        } else if self.inbox.is_closed.get() {
+        if let Some(error) = self.take_error() {
+            Err(error)
+        } else if self.socket_type != SOCK_DGRAM && self.inbox.is_closed.get() {
             Ok(Vec::new().into())
-        } else if self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none() {
-            Err(Errno::ENOTCONN)
         } else {
             Err(Errno::EAGAIN)
         }
@@ -384,16 +497,36 @@ impl<F: Clone> UnixSocket<F> {
         read
     }
 
-    /// Ends the streams that `how` selects. See shutdown(2).
-    pub(super) fn shutdown(&self, how: i32) {
-        if how != SHUT_WR {
+    /// Returns the number of queued bytes or, for a datagram socket, the length of the first message.
+    pub(super) fn unread_bytes(&self) -> Result<usize, Errno> {
+        if self.is_listening() {
+            return Err(Errno::EINVAL);
+        }
+        Ok(match self.inbox.messages.borrow().front() {
+            Some(first) if self.socket_type == SOCK_DGRAM => first.bytes.len(),
+            _ => self.inbox.unread_bytes.get(),
+        })
+    }
+
+    /// Returns the other end of a connection. The peer of a datagram socket does not learn of its state.
+    fn connected_peer(&self) -> Option<Rc<Inbox<F>>> {
+        if self.socket_type == SOCK_DGRAM {
+            return None;
+        }
+        self.peer.borrow().clone()
+    }
+
+    /// Ends one or both directions. See shutdown(2).
+    pub(super) fn shutdown(&self, directions: ShutDown) {
+        if directions.reads {
             self.inbox.close();
         }
-        if how != SHUT_RD
-            && self.socket_type != SOCK_DGRAM
-            && let Some(peer) = self.peer.borrow().as_ref()
-        {
-            peer.close();
+        if directions.writes {
+            self.is_write_shut_down.set(true);
+            self.inbox.readers.notify();
+            if let Some(peer) = self.connected_peer() {
+                peer.close();
+            }
         }
     }
 
@@ -401,42 +534,39 @@ impl<F: Clone> UnixSocket<F> {
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.inbox.readers.register(waker);
         let peer = self.peer.borrow();
-        let peer = peer.as_ref();
-
-        if let Some(peer) = peer {
+        if let Some(peer) = peer.as_ref() {
             peer.writers.register(waker);
-        } else if self.is_listening() {
-            let would_accept_block = self.backlog.borrow().is_empty() && !self.inbox.is_closed.get();
-            return if would_accept_block {
-                PollFlags::empty()
-            } else {
-                READABLE
-            };
-        } else if self.socket_type != SOCK_DGRAM {
-            // The socket needs a connection, but has none.
-            return WRITABLE | PollFlags::POLLHUP;
         }
 
-        let is_write_closed = peer.is_some_and(|peer| peer.is_closed.get());
-        socket_events(Readiness {
-            has_data: !self.inbox.messages.borrow().is_empty(),
-            // A write to a closed peer fails instead of blocking.
-            has_room: is_write_closed || peer.is_none_or(|peer| !peer.is_full()),
+        // A write to a closed peer fails instead of blocking.
+        let would_write_block = peer
+            .as_ref()
+            .is_some_and(|peer| peer.is_full() && !peer.is_closed.get());
+        let has_peer_stopped_reading = self.connected_peer().is_some_and(|peer| peer.is_closed.get());
+        let mut events = socket_events(Readiness {
+            has_data: !self.inbox.messages.borrow().is_empty() || !self.backlog.borrow().is_empty(),
+            has_room: !would_write_block && !self.is_listening(),
             is_read_closed: self.inbox.is_closed.get(),
-            is_write_closed,
+            is_write_closed: self.is_write_shut_down.get() || has_peer_stopped_reading,
             has_error: self.inbox.is_reset.get(),
-        })
+        });
+
+        if self.lacks_connection() && !self.is_listening() {
+            events |= PollFlags::POLLHUP;
+        }
+        events
     }
 }
 
 impl<F> Drop for UnixSocket<F> {
     fn drop(&mut self) {
         let unread = self.inbox.messages.take();
+        self.inbox.is_dropped.set(true);
         self.inbox.close();
         if self.socket_type != SOCK_DGRAM
             && let Some(peer) = self.peer.get_mut()
         {
-            peer.is_reset.set(!unread.is_empty());
+            peer.is_reset.set(!unread.is_empty() || self.inbox.awaits_accept.get());
             peer.close();
         }
     }

@@ -86,6 +86,12 @@ impl UdpSocket {
         Ok(())
     }
 
+    /// Undoes [`UdpSocket::connect`].
+    #[doc(hidden)]
+    pub fn disconnect(&self) {
+        *lock(&self.peer) = None;
+    }
+
     /// Sends a datagram to `to`. Success does not imply delivery.
     ///
     /// # Errors

@@ -19,7 +19,7 @@
 use super::link_model::ConnectionId;
 use super::sim_network::Network;
 use super::stream_table::SharedConnection;
-use super::tcp_endpoint::{Endpoint, ReadMode, Side};
+use super::tcp_endpoint::{Endpoint, EndpointState, ReadMode, Side};
 pub use super::tcp_options::TcpOptions;
 use crate::executor::task_reordering::RandomYield;
 use crate::mutex::lock;
@@ -153,6 +153,11 @@ impl Stream {
             end.delays_acknowledgements = false;
             end.last_data_at = None;
         });
+    }
+
+    /// Returns whether the connection has failed, or both ends have closed it.
+    pub fn has_ended(&self) -> bool {
+        self.with_end(|end| end.state == EndpointState::Closed || (end.has_sent_fin && end.has_received_fin))
     }
 
     /// Takes the error that has ended the connection (`SO_ERROR`).

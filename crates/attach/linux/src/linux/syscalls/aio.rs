@@ -81,7 +81,7 @@ impl Request {
 impl Thread {
     pub(super) async fn asynchronous_io(&mut self, call: Call) -> SyscallResult {
         match_call!(call, {
-            io_setup(_capacity: u32, result: Ptr) => self.io_setup(result),
+            io_setup(capacity: u32, result: Ptr) => self.io_setup(capacity, result),
             io_destroy(id: u64) => self.io_destroy(id),
             // Every request has already completed.
             io_cancel() => Err(Errno::EINVAL.into()),
@@ -99,7 +99,12 @@ impl Thread {
             .ok_or(Errno::EINVAL)
     }
 
-    fn io_setup(&self, result: Ptr) -> SyscallResult {
+    fn io_setup(&self, capacity: u32, result: Ptr) -> SyscallResult {
+        let is_initialized = self.tracee.read::<u64>(result)? == 0;
+        if !is_initialized || capacity == 0 {
+            return Err(Errno::EINVAL.into());
+        }
+
         let protection = libc::PROT_READ as u64;
         let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
         let id = self.execute(Sysno::mmap, &[0, CONTEXT_BYTES, protection, flags, u64::MAX])?;

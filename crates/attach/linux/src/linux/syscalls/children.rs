@@ -100,9 +100,13 @@ impl Thread {
                 Ok((child != 0).then_some(child))
             },
             waitid(id_type: i32, id: i32, info: Ptr, options: i32) => {
-                self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | libc::WNOHANG) as u64])?;
-                let child = self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)?;
-                Ok((child != 0).then_some(0))
+                let poll = |info: Ptr| {
+                    self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | libc::WNOHANG) as u64])?;
+                    let child = self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)?;
+                    Ok((child != 0).then_some(0))
+                };
+                // Only this structure tells whether there was a child.
+                if info == 0 { self.with_scratch(&[0; size_of::<libc::siginfo_t>()], poll) } else { poll(info) }
             },
         })
     }

@@ -4,6 +4,7 @@
 use super::{Fd, Outcome, Ptr, SyscallResult};
 use crate::linux::descriptor::OpenFile;
 use crate::linux::thread::Thread;
+use nix::errno::Errno;
 use std::rc::Rc;
 
 impl Thread {
@@ -22,6 +23,9 @@ impl Thread {
     }
 
     pub(super) fn read_link(&self, dir_fd: Fd, link: Ptr, buffer: Ptr, capacity: i32) -> SyscallResult {
+        if capacity <= 0 {
+            return Err(Errno::EINVAL.into());
+        }
         let Some(file) = self.linked_file(dir_fd, link) else {
             return self.read_executable_link(link, buffer, capacity);
         };

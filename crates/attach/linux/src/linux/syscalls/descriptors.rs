@@ -25,12 +25,13 @@ fn placeholder_args(flags: i32) -> [u64; 3] {
 }
 
 impl Thread {
-    /// Returns the error for a descriptor that a call cannot use, which is `error` unless the descriptor is closed.
-    pub(super) fn descriptor_error(&self, fd: Fd, error: Errno) -> Errno {
-        if self.tracee.has_descriptor(fd) {
-            error
-        } else {
-            Errno::EBADF
+    /// Returns the simulated file of a descriptor. Fails with `EBADF` if that is closed, and with `error` if it is a file
+    /// of the kernel.
+    pub(super) fn simulated_file(&self, fd: Fd, error: Errno) -> Result<Rc<OpenFile>, Errno> {
+        match self.process.file(fd) {
+            Some(file) => Ok(file),
+            None if self.tracee.has_descriptor(fd) => Err(error),
+            None => Err(Errno::EBADF),
         }
     }
 
@@ -47,20 +48,25 @@ impl Thread {
         Ok(Outcome::Return(fd))
     }
 
-    /// Ends the current call by writing new descriptors for two objects to `array`.
-    pub(super) fn open_pair(&self, objects: [Object; 2], array: Ptr, flags: i32) -> SyscallResult {
+    /// Ends the current call by writing new descriptors for two sockets to `array`.
+    pub(super) fn open_pair(&self, sockets: [Object; 2], array: Ptr, flags: i32) -> SyscallResult {
         let [family, socket_type, protocol] = placeholder_args(flags);
         self.execute(Sysno::socketpair, &[family, socket_type, protocol, array])?;
+        self.install_pair(sockets, array, flags)
+    }
 
+    /// Makes the two descriptors that the kernel has written to `array` the placeholders of `objects`.
+    fn install_pair(&self, objects: [Object; 2], array: Ptr, flags: i32) -> SyscallResult {
         for (fd, object) in self.tracee.read::<[Fd; 2]>(array)?.into_iter().zip(objects) {
             self.install_object(fd, object, flags);
         }
         SUCCESS
     }
 
-    pub(super) fn pipe(&self, array: Ptr, flags: i32) -> SyscallResult {
+    pub(super) fn pipe(&self, call: Call, array: Ptr, flags: i32) -> SyscallResult {
+        self.execute_call(call)?;
         let (reader, writer) = pipe();
-        self.open_pair([Object::PipeReader(reader), Object::PipeWriter(writer)], array, flags)
+        self.install_pair([Object::PipeReader(reader), Object::PipeWriter(writer)], array, flags)
     }
 
     pub(super) fn create_event_file(&self, call: Call) -> SyscallResult {
@@ -73,13 +79,16 @@ impl Thread {
             timerfd_create(clock_id: ClockId, flags: i32) =>
                 (Object::TimerFd { clock_id, expiries: Rc::default(), timer: RefCell::default() }, flags),
         });
-        self.return_file(self.machine.open(object, flags), flags)
+
+        let fd = self.execute_call(call)?;
+        self.install_object(fd as Fd, object, flags);
+        Ok(Outcome::Return(fd))
     }
 
     pub(super) fn signalfd(&self, fd: Fd, mask_address: Ptr, mask_bytes: u64, flags: i32) -> SyscallResult {
-        let mask = self.tracee.read::<u64>(mask_address)?;
         let args = [fd as u64, mask_address, mask_bytes, (flags | libc::O_NONBLOCK) as u64];
         let fd = self.execute(Sysno::signalfd4, &args)? as Fd;
+        let mask = self.tracee.read::<u64>(mask_address)?;
 
         match self.process.file(fd).as_deref().map(|file| &file.object) {
             Some(Object::SignalFd(known)) => known.mask.set(mask),
@@ -96,9 +105,11 @@ impl Thread {
 
     pub(super) fn close(&self, call: Call) -> SyscallResult {
         decode!(call, first: u32, last: u32, flags: u32);
+        // With any other flag, `close_range` closes nothing yet, or fails.
+        let closes_range = flags & !libc::CLOSE_RANGE_UNSHARE == 0;
         if call.number == Sysno::close {
             self.process.set_descriptor(first as Fd, None);
-        } else if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
+        } else if closes_range {
             self.process
                 .descriptors
                 .borrow_mut()
@@ -118,15 +129,14 @@ impl Thread {
             (libc::F_DUPFD | libc::F_DUPFD_CLOEXEC, _) => self.finish_duplicate(fd, self.execute_call(call)?),
             (libc::F_SETLKW, _) => self.lock_file(call, libc::F_SETLK, value).await,
             (libc::F_OFD_SETLKW, _) => self.lock_file(call, libc::F_OFD_SETLK, value).await,
-            (libc::F_GETFL, Some(file)) => {
-                let nonblocking = if file.is_nonblocking.get() { libc::O_NONBLOCK } else { 0 };
-                Ok(Outcome::Return((libc::O_RDWR | nonblocking) as u64))
-            }
+            (libc::F_GETFL, Some(file)) => Ok(Outcome::Return(file.flags() as u64)),
             (libc::F_SETFL, Some(file)) => {
-                file.is_nonblocking.set(value as i32 & libc::O_NONBLOCK != 0);
+                file.set_flags(value as i32);
                 SUCCESS
             }
-            (libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ, Some(_)) => Ok(Outcome::Return(CAPACITY_BYTES as u64)),
+            (libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ, Some(file)) if file.object.is_pipe() => {
+                Ok(Outcome::Return(CAPACITY_BYTES as u64))
+            }
             _ => Ok(Outcome::Passthrough),
         }
     }
@@ -137,8 +147,13 @@ impl Thread {
         };
 
         match (u64::from(request), &file.object) {
-            (libc::FIONBIO, _) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
-            (libc::FIONREAD, object) => self.tracee.write(value, object.unread_bytes() as u32)?,
+            (libc::FIONBIO, _) => match self.tracee.read::<i32>(value)? {
+                0 => file.set_flags(file.flags() & !libc::O_NONBLOCK),
+                _ => file.set_flags(file.flags() | libc::O_NONBLOCK),
+            },
+            (libc::FIONREAD, object) if object.is_socket() || object.is_pipe() => {
+                self.tracee.write(value, object.unread_bytes()? as u32)?
+            }
             (libc::TIOCOUTQ, Object::Tcp(socket)) => {
                 let queued_bytes = socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0);
                 self.tracee.write(value, queued_bytes as u32)?;

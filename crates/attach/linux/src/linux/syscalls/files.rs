@@ -270,7 +270,9 @@ impl Thread {
 
         // Databases preallocate far more than they use, so a file in memory only gets its new length.
         let is_preallocation = call.number == Sysno::fallocate && mode & !libc::FALLOC_FL_KEEP_SIZE == 0;
-        if !is_preallocation {
+        let is_valid_range = (offset as i64) >= 0 && (length as i64) > 0;
+        let is_writable = matches!(self.process.descriptor(fd), Some(Descriptor::Writable { .. }));
+        if !is_preallocation || !is_valid_range || !is_writable {
             return Ok(Outcome::Passthrough);
         }
         let Some(metadata) = self.memory_file(&format!("fd/{fd}")) else {
@@ -368,8 +370,7 @@ impl Thread {
         }
     }
 
-    /// Handles the `stat` calls. A simulated descriptor appears as a socket or a pipe. For any other file, the kernel's
-    /// answer is made the same in every run.
+    /// Handles the `stat` calls. Unless the file is simulated, the kernel's answer is made the same in every run.
     pub(super) fn stat(&self, call: Call) -> SyscallResult {
         let (simulated, address) = match_call!(call, {
             stat(path: Ptr, status: Ptr) => (self.linked_file(libc::AT_FDCWD, path), status),
@@ -390,8 +391,7 @@ impl Thread {
         });
 
         let stat = match simulated {
-            Some(file) if file.object.is_socket() => special_file(libc::S_IFSOCK, file.inode),
-            Some(file) => special_file(libc::S_IFIFO, file.inode),
+            Some(file) => special_file(file.object.mode(), file.inode),
             None => {
                 self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;

@@ -1,10 +1,11 @@
 //! Reading and writing.
 
 use super::time::Unit;
-use super::unix_sockets::{CONTROL_HEADER_BYTES, ControlBuffer, ControlData};
-use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
+use super::unix_sockets::{CONTROL_HEADER_BYTES, ControlBuffer, ControlData, check_name};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call};
 use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
+use crate::linux::readiness::POLLRDHUP;
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::tracee::buffer;
 use crate::linux::unix::SenderIds;
@@ -33,6 +34,9 @@ const NAME_LENGTH_OFFSET: u64 = 8;
 const CONTROL_LENGTH_OFFSET: u64 = 40;
 const FLAGS_OFFSET: u64 = 48;
 const MESSAGE_LENGTH_OFFSET: u64 = 56;
+
+/// The flags of preadv2(2) and pwritev2(2) in the simulated release of Linux.
+const KNOWN_RWF_FLAGS: i32 = libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_NOWAIT | libc::RWF_APPEND;
 
 /// The alignment of control messages, in bytes.
 const CONTROL_ALIGNMENT: u64 = 8;
@@ -94,6 +98,10 @@ impl Transfer {
         total_length(&self.buffers)
     }
 
+    fn has_null_buffer(&self) -> bool {
+        self.buffers.iter().any(|buffer| buffer.base == 0 && buffer.len > 0)
+    }
+
     fn has_flag(&self, flag: i32) -> bool {
         self.flags & flag != 0
     }
@@ -117,6 +125,49 @@ fn socket_timeout(file: &OpenFile, name: i32) -> Option<Duration> {
         .to_duration(timeval)
         .ok()
         .filter(|timeout| !timeout.is_zero())
+}
+
+/// Returns `true` if a call receives bytes without copying them. See tcp(7).
+fn discards_bytes(file: &OpenFile, transfer: &Transfer) -> bool {
+    matches!(file.object, Object::Tcp(_)) && transfer.has_flag(MSG_TRUNC)
+}
+
+/// Returns `true` for the calls that work only on sockets.
+fn needs_socket(call: Call) -> bool {
+    match_call!(call, {
+        recvfrom() | recvmsg() | recvmmsg() | sendto() | sendmsg() | sendmmsg() => true,
+        _ => false,
+    })
+}
+
+/// Returns `true` if a call on `object` has nothing to transfer, and therefore succeeds in any state of the object.
+fn is_empty(call: Call, object: &Object, transfer: &Transfer) -> bool {
+    let has_no_bytes = transfer.length() == 0;
+    match_call!(call, {
+        readv() | writev() | preadv2() | pwritev2() => has_no_bytes,
+        read() => has_no_bytes && (object.is_socket() || object.is_pipe()),
+        write() => has_no_bytes && object.is_pipe(),
+        _ => false,
+    })
+}
+
+/// Returns `true` if a call for several messages has none.
+fn has_no_messages(call: Call) -> bool {
+    match_call!(call, {
+        recvmmsg(_fd: Fd, _headers: Ptr, count: u32) | sendmmsg(_fd: Fd, _headers: Ptr, count: u32) => count == 0,
+        _ => false,
+    })
+}
+
+/// Fails if a call has an offset, because no simulated file has positions.
+fn check_has_no_offset(call: Call) -> Result<(), Errno> {
+    decode!(call, _fd: Fd, _buffers: Ptr, _count: usize, offset: i64);
+    match (call.number, offset) {
+        (Sysno::preadv2 | Sysno::pwritev2, -1) => Ok(()),
+        (Sysno::preadv2 | Sysno::pwritev2 | Sysno::pwrite64 | Sysno::pwritev, ..0) => Err(Errno::EINVAL),
+        (Sysno::preadv2 | Sysno::pwritev2 | Sysno::pwrite64 | Sysno::pwritev, _) => Err(Errno::ESPIPE),
+        _ => Ok(()),
+    }
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -147,14 +198,17 @@ impl Thread {
         let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
         // As in `sendto` and `recvfrom`, a sender passes the name's length, and a receiver the address of that length.
         let name_length = if is_sent {
-            name_bytes
+            // Unlike `sendto`, these calls accept a length beyond that of any name.
+            (name_bytes as u32)
+                .min(size_of::<libc::sockaddr_storage>() as u32)
+                .into()
         } else {
             header + NAME_LENGTH_OFFSET
         };
 
         Ok(Transfer {
             flags,
-            name,
+            name: if is_sent && name_length == 0 { 0 } else { name },
             name_length,
             header: Some(header),
             control: ControlBuffer {
@@ -171,18 +225,45 @@ impl Thread {
                 Ok(Transfer::single(buffer, length)),
             readv(_fd: Fd, iov: Ptr, count: usize) | writev(_fd: Fd, iov: Ptr, count: usize) =>
                 self.decode_vector(iov, count),
-            preadv2(_fd: Fd, iov: Ptr, count: usize, offset: i64)
-            | pwritev2(_fd: Fd, iov: Ptr, count: usize, offset: i64) =>
-                if offset == -1 { self.decode_vector(iov, count) } else { Err(Errno::ESPIPE) },
+            preadv2(_fd: Fd, iov: Ptr, count: usize, _offset: i64, _offset_high: u64, flags: i32)
+            | pwritev2(_fd: Fd, iov: Ptr, count: usize, _offset: i64, _offset_high: u64, flags: i32) => {
+                let mut transfer = self.decode_vector(iov, count)?;
+                if transfer.length() > 0 {
+                    check_flags(flags, KNOWN_RWF_FLAGS).or(Err(Errno::EOPNOTSUPP))?;
+                }
+                if flags & libc::RWF_NOWAIT != 0 {
+                    transfer.flags = MSG_DONTWAIT;
+                }
+                Ok(transfer)
+            },
             recvfrom(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: Ptr)
             | sendto(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: u64) =>
                 Ok(Transfer { flags, name, name_length, ..Transfer::single(buffer, length) }),
             recvmsg(_fd: Fd, header: Ptr, flags: i32) | recvmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32)
             | sendmsg(_fd: Fd, header: Ptr, flags: i32) | sendmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32) =>
                 self.decode_message(call, header, flags),
-            // The other calls always have an offset.
-            _ => Err(Errno::ESPIPE),
         })
+    }
+
+    /// Checks that `call` suits a simulated object, given whether that `permits` the direction, and decodes it. Returns
+    /// `None` if there is nothing to do.
+    fn prepare_transfer(
+        &self,
+        call: Call,
+        object: &Object,
+        permits: Result<(), Errno>,
+    ) -> Result<Option<Transfer>, Errno> {
+        if needs_socket(call) && !object.is_socket() {
+            return Err(Errno::ENOTSOCK);
+        }
+        check_has_no_offset(call)?;
+        permits?;
+        if has_no_messages(call) {
+            return Ok(None);
+        }
+
+        let transfer = self.decode_transfer(call)?;
+        Ok((!is_empty(call, object, &transfer)).then_some(transfer))
     }
 
     /// Ends a call that has transferred `length` bytes. The calls for several messages transfer only the first.
@@ -215,7 +296,7 @@ impl Thread {
         flags: i32,
         mut attempt: impl FnMut(Option<&Waker>) -> Result<T, Errno>,
     ) -> Result<T, SyscallError> {
-        if file.is_nonblocking.get() || flags & MSG_DONTWAIT != 0 {
+        if file.is_nonblocking() || flags & MSG_DONTWAIT != 0 {
             return Ok(attempt(None)?);
         }
 
@@ -239,24 +320,42 @@ impl Thread {
         }
     }
 
+    /// Like [`Thread::retry`], for a call that receives datagrams or connections. Returns `None` instead of waiting if
+    /// the socket has been shut down.
+    pub(super) async fn retry_until_shut_down<T>(
+        &mut self,
+        file: &OpenFile,
+        flags: i32,
+        mut attempt: impl FnMut() -> Result<T, Errno>,
+    ) -> Result<Option<T>, SyscallError> {
+        let attempt = |waker: Option<&Waker>| match (attempt(), waker) {
+            (Err(Errno::EAGAIN), Some(waker)) if file.poll(waker).contains(POLLRDHUP) => Ok(None),
+            (result, _) => result.map(Some),
+        };
+        self.retry_with_waker(file, SO_RCVTIMEO, flags, attempt).await
+    }
+
     /// Handles the calls that read or receive. The kernel serves them unless the descriptor is simulated.
     pub(super) async fn read(&mut self, call: Call) -> SyscallResult {
         // These are the arguments of `preadv2`. The other calls share only `fd`.
         decode!(call, fd: Fd, _iov: Ptr, _count: usize, _offset: i64, _offset_high: u64, flags: i32);
         let file = match self.process.descriptor(fd) {
             Some(Descriptor::Simulated(file)) => file,
-            Some(Descriptor::Random) => return self.read_random(&self.decode_transfer(call)?.buffers),
+            Some(Descriptor::Random) if !needs_socket(call) => {
+                return self.read_random(&self.decode_transfer(call)?.buffers);
+            }
             // Whether a page is cached differs between runs.
             _ if call.number == Sysno::preadv2 && flags & libc::RWF_NOWAIT != 0 => {
                 return Err(Errno::EOPNOTSUPP.into());
             }
             _ => return Ok(Outcome::Passthrough),
         };
+        let Some(mut transfer) = self.prepare_transfer(call, &file.object, file.object.check_readable())? else {
+            return SUCCESS;
+        };
         if let Object::SignalFd(_) = file.object {
-            return self.read_signals(&file, call).await;
+            return self.read_signals(&file, call, &transfer).await;
         }
-
-        let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EINVAL);
         }
@@ -276,20 +375,31 @@ impl Thread {
 
     /// Reads once or, from a stream with `MSG_WAITALL`, until the buffers are full.
     async fn receive(&mut self, fd: Fd, file: &OpenFile, transfer: &mut Transfer) -> Result<Received, SyscallError> {
-        let mode = transfer.read_mode();
+        // A stream keeps the bytes that it cannot deliver.
+        let is_stream = file.object.is_pipe() || (file.object.is_socket() && !file.object.has_messages());
+        let will_fail = is_stream && transfer.has_null_buffer() && !discards_bytes(file, transfer);
+        let mode = if will_fail {
+            ReadMode::Peek
+        } else {
+            transfer.read_mode()
+        };
         let waits_for_all = transfer.has_flag(MSG_WAITALL) && mode == ReadMode::Consume && !file.object.has_messages();
 
         let mut received = Received::default();
         loop {
             let capacity = transfer.length();
             let read = || file.object.read(capacity, mode);
-            let message = match self.retry(file, SO_RCVTIMEO, transfer.flags, read).await {
+            let message = match self.retry_until_shut_down(file, transfer.flags, read).await {
                 // After a partial read, the call returns the data instead of the error.
                 Err(error) if error.is_reported_to_program() && received.length > 0 => break,
-                result => result?,
+                result => result?.unwrap_or(Vec::new().into()),
             };
 
             let length = self.copy_message(file, &message, transfer, &mut received)?;
+            if will_fail {
+                // The bytes have fitted into the earlier buffers.
+                file.object.read(length, transfer.read_mode())?;
+            }
             if !message.files.is_empty() {
                 let room = transfer.control.after(received.control.length);
                 let installed = self.install_passed_files(fd, message.files, room, transfer.flags)?;
@@ -318,7 +428,9 @@ impl Thread {
     ) -> Result<usize, Errno> {
         let Message { bytes, sender, .. } = message;
         let copied_bytes = bytes.len().min(transfer.length());
-        self.tracee.scatter(&transfer.buffers, &bytes[..copied_bytes])?;
+        if !discards_bytes(file, transfer) {
+            self.tracee.scatter(&transfer.buffers, &bytes[..copied_bytes])?;
+        }
 
         // With `MSG_TRUNC`, the call returns the whole length, even if less has fitted.
         received.length += if transfer.has_flag(MSG_TRUNC) {
@@ -331,11 +443,11 @@ impl Thread {
         match socket_address::decode(sender) {
             Some(SocketAddr::V4(udp_sender)) => {
                 let name = socket_address::encode(file.family.get().endpoint(udp_sender.into()));
-                self.write_sized(transfer.name, transfer.name_length, &name)?;
+                self.write_optional_name(transfer.name, transfer.name_length, &name)?;
 
                 received.control = self.copy_packet_info(file, *udp_sender.ip(), transfer.control)?;
             }
-            _ => self.write_sized(transfer.name, transfer.name_length, sender)?,
+            _ => self.write_optional_name(transfer.name, transfer.name_length, sender)?,
         }
 
         if let Object::Unix(socket) | Object::Netlink(socket) = &file.object
@@ -406,11 +518,15 @@ impl Thread {
     }
 
     /// Reads a signalfd. Waits in simulated time until a signal is pending, and then lets the kernel execute the read.
-    async fn read_signals(&mut self, file: &OpenFile, call: Call) -> SyscallResult {
+    async fn read_signals(&mut self, file: &OpenFile, call: Call, transfer: &Transfer) -> SyscallResult {
         /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
         const SIGINFO_BYTES: usize = 128;
         const CPU_TIMES_OFFSET: u64 = 56;
         decode!(call, _fd: Fd, buffer: Ptr);
+
+        if transfer.length() < SIGINFO_BYTES {
+            return Err(Errno::EINVAL.into());
+        }
 
         self.machine.signals.polling_thread.set(Some(self.tracee));
         let is_pending = || {
@@ -420,8 +536,7 @@ impl Thread {
                 Ok(())
             }
         };
-        let no_flags = 0;
-        self.retry(file, SO_RCVTIMEO, no_flags, is_pending).await?;
+        self.retry(file, SO_RCVTIMEO, transfer.flags, is_pending).await?;
         let length = self.execute_call(call)?;
 
         // The real CPU times vary between runs.
@@ -445,7 +560,9 @@ impl Thread {
         let Some(file) = self.process.file(fd) else {
             return self.write_file(call).await;
         };
-        let mut transfer = self.decode_transfer(call)?;
+        let Some(mut transfer) = self.prepare_transfer(call, &file.object, file.object.check_writable())? else {
+            return SUCCESS;
+        };
         if transfer.has_flag(MSG_OOB) {
             return self.refuse("MSG_OOB", Errno::EOPNOTSUPP);
         }
@@ -469,7 +586,7 @@ impl Thread {
             self.tracee.gather(&transfer.buffers, &mut bytes)?;
             let length = match self.send(fd, file, transfer, &bytes).await {
                 Err(error) if error.is_reported_to_program() && sent > 0 => break,
-                result => self.signal_broken_pipe(result, transfer.flags)?,
+                result => self.signal_broken_pipe(file, result, transfer.flags)?,
             };
 
             sent += length;
@@ -483,9 +600,15 @@ impl Thread {
         Ok(sent)
     }
 
-    /// Sends `SIGPIPE` if a write has failed with `EPIPE`, unless `flags` prevent that.
-    pub(super) fn signal_broken_pipe<T>(&self, result: Result<T, SyscallError>, flags: i32) -> Result<T, SyscallError> {
-        if matches!(result, Err(SyscallError::Errno(Errno::EPIPE))) && flags & MSG_NOSIGNAL == 0 {
+    /// Sends `SIGPIPE` if a write to a pipe or a stream has failed with `EPIPE`, unless `flags` prevent that.
+    pub(super) fn signal_broken_pipe<T>(
+        &self,
+        file: &OpenFile,
+        result: Result<T, SyscallError>,
+        flags: i32,
+    ) -> Result<T, SyscallError> {
+        let is_broken = matches!(result, Err(SyscallError::Errno(Errno::EPIPE)));
+        if is_broken && !file.object.has_messages() && flags & MSG_NOSIGNAL == 0 {
             raw::signal_thread(self.tracee.0, libc::SIGPIPE);
         }
         result
@@ -500,11 +623,15 @@ impl Thread {
         bytes: &[u8],
     ) -> Result<usize, SyscallError> {
         let flags = transfer.flags;
-        let has_destination = transfer.name != 0;
+        let name = match transfer.name {
+            0 => Vec::new(),
+            address => self.read_name(address, transfer.name_length as u32)?,
+        };
+        let has_destination = !name.is_empty();
 
         match &file.object {
-            Object::Udp(socket) if has_destination => {
-                let destination = self.read_destination(file, transfer.name)?;
+            Object::Udp(socket) if transfer.name != 0 => {
+                let destination = self.parse_destination(file, &name)?;
                 Ok(socket.borrow_mut().send(bytes, Some(destination))?)
             }
             Object::Netlink(socket) => {
@@ -523,8 +650,15 @@ impl Thread {
                 if socket.socket_type != libc::SOCK_STREAM {
                     self.name_for_credentials(fd, socket)?;
                 }
-                if has_destination && socket.socket_type == libc::SOCK_DGRAM {
-                    let target = self.find_unix_socket(fd, transfer.name, transfer.name_length as u32)?;
+                if has_destination && socket.socket_type == libc::SOCK_STREAM {
+                    Err(socket
+                        .peer_address()
+                        .map_or(Errno::EOPNOTSUPP, |_| Errno::EISCONN)
+                        .into())
+                } else if has_destination && socket.socket_type == libc::SOCK_DGRAM {
+                    check_name(&name)?;
+                    socket.check_can_send()?;
+                    let target = self.find_unix_socket(fd, socket, &name)?;
                     self.retry_unix(file, &target, flags, |to| socket.write(bytes, &ancillary, Some(to)))
                         .await
                 } else {

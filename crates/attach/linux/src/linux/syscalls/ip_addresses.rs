@@ -1,6 +1,5 @@
 //! The local addresses and the destinations that programs give to TCP and UDP sockets.
 
-use super::Ptr;
 use crate::linux::descriptor::{Descriptor, Object, OpenFile};
 use crate::linux::socket_address::{self, to_ipv4};
 use crate::linux::socket_options::{FREE_BINDING, MULTICAST};
@@ -32,9 +31,9 @@ fn shares_address(file: &OpenFile) -> bool {
 }
 
 impl Thread {
-    /// Reads the `sockaddr` to which `file` connects or sends, and returns its address on the simulated network.
-    pub(super) fn read_destination(&self, file: &OpenFile, name: Ptr) -> Result<SocketAddr, SyscallError> {
-        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+    /// Parses the `sockaddr` to which `file` connects or sends, and returns its address on the simulated network.
+    pub(super) fn parse_destination(&self, file: &OpenFile, name: &[u8]) -> Result<SocketAddr, SyscallError> {
+        let requested = socket_address::parse(name, file.family.get())?;
         let ip = requested.ip().to_canonical();
         if ip.is_multicast() || ip == Ipv4Addr::BROADCAST {
             return self.refuse(MULTICAST, Errno::ENETUNREACH);
@@ -51,21 +50,21 @@ impl Thread {
         &self,
         file: &OpenFile,
         socket: &RefCell<UdpSocket>,
-        name: Ptr,
+        name: &[u8],
     ) -> Result<(), SyscallError> {
         // Resolvers connect a UDP socket to find out whether there is a route, so they expect this error.
-        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+        let requested = socket_address::parse(name, file.family.get())?;
         if requested.ip().to_canonical().is_ipv6() {
             return Err(Errno::ENETUNREACH.into());
         }
 
-        let peer = self.read_destination(file, name)?;
+        let peer = self.parse_destination(file, name)?;
         Ok(socket.borrow_mut().connect(peer)?)
     }
 
-    /// Binds a TCP or UDP socket to the `sockaddr` at `name`.
-    pub(super) fn bind_ip(&self, file: &OpenFile, name: Ptr) -> Result<(), SyscallError> {
-        let requested = socket_address::read(self.tracee, name, file.family.get())?;
+    /// Binds a TCP or UDP socket to the `sockaddr` `name`.
+    pub(super) fn bind_ip(&self, file: &OpenFile, name: &[u8]) -> Result<(), SyscallError> {
+        let requested = socket_address::parse(name, file.family.get())?;
         if requested.ip().to_canonical().is_multicast() {
             return self.refuse(MULTICAST, Errno::EADDRNOTAVAIL);
         }

@@ -27,7 +27,7 @@ use super::thread::{SyscallError, Thread, unsupported};
 use super::tracee::{NO_SYSCALL, Stop, Tracee, before_syscall, buffer, syscall_args};
 use crate::error::abort_run;
 use crate::{ProcessError, output};
-use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
+use arguments::{Call, ClockId, Fd, Ptr, check_flags, decode, match_call, non_null, signal_mask};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use schism_sim::executor::process_table::RefusedCall;
@@ -307,8 +307,7 @@ impl Thread {
             poll() | ppoll() => self.poll(call).await,
             select() | pselect6() => self.select(call).await,
             epoll_wait() | epoll_pwait() | epoll_pwait2() => self.epoll_wait(call).await,
-            epoll_ctl(epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr) =>
-                self.epoll_ctl(epoll_fd, operation, fd, event),
+            epoll_ctl() => self.epoll_ctl(call),
             futex() => self.futex(call).await,
 
             open() | creat() | openat() => self.open(call),
@@ -335,13 +334,14 @@ impl Thread {
             dup(fd: Fd) | dup2(fd: Fd) | dup3(fd: Fd) => self.finish_duplicate(fd, self.execute_call(call)?),
             fcntl(fd: Fd, command: i32, value: u64) => self.fcntl(call, fd, command, value).await,
             ioctl(fd: Fd, request: u32, value: Ptr) => self.ioctl(fd, request, value),
-            pipe(fds: Ptr) => self.pipe(fds, NO_FLAGS),
-            pipe2(fds: Ptr, flags: i32) => self.pipe(fds, flags),
+            pipe(fds: Ptr) => self.pipe(call, fds, NO_FLAGS),
+            pipe2(fds: Ptr, flags: i32) => self.pipe(call, fds, flags),
             epoll_create() | epoll_create1() | eventfd() | eventfd2() | timerfd_create() =>
                 self.create_event_file(call),
 
             socket(family: i32, flags: i32, protocol: i32) => self.socket(family, flags, protocol),
-            socketpair(_family: i32, flags: i32, _protocol: i32, fds: Ptr) => self.socketpair(flags, fds),
+            socketpair(family: i32, flags: i32, protocol: i32, fds: Ptr) =>
+                self.socketpair(family, flags, protocol, fds),
             bind() | listen() | shutdown() | getsockname() | getpeername() => self.configure_socket(call),
             setsockopt() => self.set_option(call),
             getsockopt() => self.get_option(call),
@@ -363,14 +363,12 @@ impl Thread {
                 self.sleep(libc::CLOCK_MONOTONIC, NO_FLAGS, duration, remaining).await,
             clock_nanosleep(clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) =>
                 self.sleep(clock_id, flags, time, remaining).await,
-            timerfd_settime(fd: Fd, flags: i32, new: Ptr, old: Ptr) => self.timerfd(fd, flags, new, old),
-            timerfd_gettime(fd: Fd, current: Ptr) => self.timerfd(fd, NO_FLAGS, NULL, current),
+            timerfd_settime() | timerfd_gettime() => self.control_timerfd(call),
             timer_create(clock_id: ClockId, event: Ptr, id: Ptr) => self.create_timer(clock_id, event, id),
             timer_settime() | timer_gettime() | timer_getoverrun() | timer_delete() => self.control_timer(call),
             adjtimex(status: Ptr) | clock_adjtime(_clock_id: ClockId, status: Ptr) => self.read_clock_status(status),
             alarm(seconds: u32) => self.alarm(seconds),
-            setitimer(which: i32, new: Ptr, old: Ptr) => self.interval_timer(which, Some(new), old),
-            getitimer(which: i32, current: Ptr) => self.interval_timer(which, None, current),
+            setitimer() | getitimer() => self.interval_timer(call),
             sched_yield() => self.sched_yield().await,
 
             clone() | fork() | vfork() | exit_group() | unshare() => Ok(Outcome::Passthrough),
@@ -385,25 +383,29 @@ impl Thread {
             signalfd(fd: Fd, mask: Ptr, mask_bytes: u64) => self.signalfd(fd, mask, mask_bytes, NO_FLAGS),
             signalfd4(fd: Fd, mask: Ptr, mask_bytes: u64, flags: i32) => self.signalfd(fd, mask, mask_bytes, flags),
             pause() => self.suspend(NULL).await,
-            rt_sigsuspend(mask: Ptr) => self.suspend(mask).await,
-            rt_sigtimedwait(set: Ptr, _info: Ptr, timeout: Ptr) => self.wait_for_signal(set, timeout).await,
+            rt_sigsuspend(mask: Ptr, mask_bytes: i64) => self.suspend(signal_mask(mask, mask_bytes)?).await,
+            rt_sigtimedwait(set: Ptr, _info: Ptr, timeout: Ptr, set_bytes: i64) =>
+                self.wait_for_signal(signal_mask(set, set_bytes)?, timeout).await,
 
             getuid() | geteuid() | getresuid() | getgid() | getegid() | getresgid() | setuid() | setreuid()
             | setresuid() | setgid() | setregid() | setresgid() | setgroups() => self.credentials(call),
 
-            getrandom(address: Ptr, length: usize) => self.read_random(&[buffer(address, length)]),
-            sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
-                self.describe_machine(call),
+            getrandom(address: Ptr, length: usize, flags: u32) => {
+                check_flags(flags, libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE)?;
+                self.read_random(&[buffer(address, length)])
+            },
+            getcpu() | getrusage() | sysinfo() => self.describe_machine(call),
+            sched_getaffinity() | sched_getparam() | sched_getscheduler() | getpriority() =>
+                self.describe_scheduling(call),
             uname(name: Ptr) => self.uname(name),
-            getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, NULL, old),
-            setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, new, NULL),
+            getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, NULL, non_null(old)?),
+            setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, non_null(new)?, NULL),
             prlimit64(pid: u32, resource: u32, new: Ptr, old: Ptr) => {
                 let is_own = pid == 0 || Some(pid) == self.process.sandbox_id();
                 if is_own { self.resource_limit(resource, new, old) } else { Ok(Outcome::Passthrough) }
             },
             // The simulator schedules the threads.
-            sched_setaffinity() | sched_setscheduler() | sched_getscheduler() | sched_setparam() | setpriority()
-            | ioprio_set() => SUCCESS,
+            sched_setaffinity() | sched_setscheduler() | sched_setparam() | setpriority() | ioprio_set() => SUCCESS,
 
             // Older kernels lack these calls, so libraries use others instead.
             clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()

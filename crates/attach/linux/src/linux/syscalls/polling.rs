@@ -1,12 +1,12 @@
 //! Waiting for descriptors and futexes.
 
 use super::time::Unit;
-use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, non_null, signal_mask};
 use crate::linux::clock::Deadline;
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::futex::Futex;
-use crate::linux::readiness::{READABLE, WRITABLE};
+use crate::linux::readiness::{ALWAYS_REPORTED, READABLE, WRITABLE};
 use crate::linux::thread::{SyscallError, Thread, Wait};
 use crate::linux::tracee::Tracee;
 use nix::errno::Errno;
@@ -59,7 +59,8 @@ struct DescriptorSet {
     address: Ptr,
     /// The number of bits.
     count: usize,
-    event: PollFlags,
+    /// The events that make a member ready.
+    events: PollFlags,
 }
 
 impl DescriptorSet {
@@ -73,19 +74,19 @@ impl DescriptorSet {
         let members = (0..self.count).filter(|fd| bits[fd / 8] & (1 << (fd % 8)) != 0);
         interests.extend(members.map(|fd| Interest {
             fd: fd as Fd,
-            events: self.event,
+            events: self.events,
         }));
         Ok(())
     }
 
-    /// Replaces the members with the descriptors that are `ready` for the event of the set.
+    /// Replaces the members with the descriptors that are `ready` for the events of the set.
     fn write(&self, tracee: Tracee, ready: &[Interest]) -> Result<(), Errno> {
         if self.address == 0 {
             return Ok(());
         }
 
         let mut bits = vec![0u8; self.count.div_ceil(8)];
-        for Interest { fd, .. } in ready.iter().filter(|interest| interest.events == self.event) {
+        for Interest { fd, .. } in ready.iter().filter(|interest| interest.events == self.events) {
             bits[*fd as usize / 8] |= 1 << (fd % 8);
         }
         tracee.write_slice(self.address, &bits)
@@ -99,8 +100,13 @@ impl Thread {
     }
 
     /// Waits until one of the descriptors has one of its events, and returns the events of each. Negative descriptors
-    /// are ignored.
-    async fn poll_descriptors(&mut self, interests: &[Interest], wait: Wait) -> Result<Vec<PollFlags>, SyscallError> {
+    /// are ignored. The events `always_reported` count for every descriptor.
+    async fn poll_descriptors(
+        &mut self,
+        interests: &[Interest],
+        always_reported: PollFlags,
+        wait: Wait,
+    ) -> Result<Vec<PollFlags>, SyscallError> {
         let files: Vec<Option<Rc<OpenFile>>> = interests
             .iter()
             .map(|interest| self.process.file(interest.fd))
@@ -111,7 +117,7 @@ impl Thread {
             let mut all_events = Vec::with_capacity(interests.len());
             for (interest, file) in interests.iter().zip(&files) {
                 let events = match file {
-                    Some(file) => file.poll_for(interest.events, waker),
+                    Some(file) => file.poll(waker) & (interest.events | always_reported),
                     None if interest.fd < 0 => PollFlags::empty(),
                     None if !tracee.has_descriptor(interest.fd) => PollFlags::POLLNVAL,
                     // A file of the kernel is always ready.
@@ -131,8 +137,10 @@ impl Thread {
         decode!(call, array: Ptr, count: u64);
         let wait = match_call!(call, {
             poll(_array: Ptr, _count: u64, timeout_ms: i32) => Wait::until(self.deadline_after_ms(timeout_ms)),
-            ppoll(_array: Ptr, _count: u64, timeout: Ptr, mask_address: Ptr) =>
-                Wait { mask_address, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) },
+            ppoll(_array: Ptr, _count: u64, timeout: Ptr, mask: Ptr, mask_bytes: i64) => Wait {
+                mask_address: signal_mask(mask, mask_bytes)?,
+                ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?)
+            },
         });
         if count > MAX_DESCRIPTORS {
             return Err(Errno::EINVAL.into());
@@ -141,7 +149,7 @@ impl Thread {
         let entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
         let interests: Vec<_> = entries.into_iter().map(Interest::from_pollfd).collect();
 
-        let ready = self.poll_descriptors(&interests, wait).await?;
+        let ready = self.poll_descriptors(&interests, ALWAYS_REPORTED, wait).await?;
         let answers: Vec<_> = interests
             .iter()
             .zip(&ready)
@@ -155,34 +163,32 @@ impl Thread {
 
     /// Handles `select` and `pselect6`. Leaves only the ready descriptors in the sets, and the time left in `timeout`.
     pub(super) async fn select(&mut self, call: Call) -> SyscallResult {
-        const NO_MASK: Ptr = 0;
-
-        decode!(call, count: u32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
-        let (unit, mask_address) = match call.number {
-            Sysno::select => (Unit::Micros, NO_MASK),
-            // The argument of `pselect6` points to a structure that starts with the address of the signal mask.
-            _ => (Unit::Nanos, self.tracee.read_optional(mask)?.unwrap_or(NO_MASK)),
+        decode!(call, count: i32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
+        let (unit, wait) = if call.number == Sysno::select {
+            (Unit::Micros, Wait::until(self.read_select_timeout(timeout)?))
+        } else {
+            // The argument of `pselect6` points to the address and the size of the signal mask.
+            let [mask, mask_bytes] = self.tracee.read_optional::<[u64; 2]>(mask)?.unwrap_or_default();
+            let wait = Wait {
+                mask_address: signal_mask(mask, mask_bytes as i64)?,
+                ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?)
+            };
+            (Unit::Nanos, wait)
         };
-        let wait = Wait {
-            mask_address,
-            ..Wait::until(self.read_timeout(timeout, unit)?)
-        };
 
-        let count = u64::from(count).min(MAX_DESCRIPTORS) as usize;
-        let set = |address, event| DescriptorSet { address, count, event };
+        let count = u64::try_from(count).or(Err(Errno::EINVAL))?.min(MAX_DESCRIPTORS) as usize;
+        let set = |address, events| DescriptorSet { address, count, events };
         let sets = [
-            set(read_set, PollFlags::POLLIN),
-            set(write_set, PollFlags::POLLOUT),
+            set(read_set, PollFlags::POLLIN | ALWAYS_REPORTED),
+            set(write_set, PollFlags::POLLOUT | PollFlags::POLLERR),
             set(except_set, PollFlags::POLLPRI),
         ];
         let mut interests = Vec::new();
         for set in &sets {
             set.read(self.tracee, &mut interests)?;
         }
-        // This simulator has no urgent data.
-        interests.retain(|interest| interest.events != PollFlags::POLLPRI);
 
-        let events = self.poll_descriptors(&interests, wait).await?;
+        let events = self.poll_descriptors(&interests, PollFlags::empty(), wait).await?;
         if events.contains(&PollFlags::POLLNVAL) {
             return Err(Errno::EBADF.into());
         }
@@ -201,28 +207,30 @@ impl Thread {
         Ok(Outcome::Return(ready.len() as u64))
     }
 
-    pub(super) fn epoll_ctl(&self, epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr) -> SyscallResult {
-        let epoll = self.process.file(epoll_fd).ok_or(Errno::EBADF)?;
-        let Object::Epoll(epoll) = &epoll.object else {
-            return Err(Errno::EINVAL.into());
-        };
-        let file = self
-            .process
-            .file(fd)
-            .ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
-
+    pub(super) fn epoll_ctl(&self, call: Call) -> SyscallResult {
+        decode!(call, epoll_fd: Fd, operation: i32, fd: Fd, event: Ptr);
         let event = if operation == libc::EPOLL_CTL_DEL {
             [0; 3]
         } else {
             self.tracee.read(event)?
         };
+        let file = self.simulated_file(fd, Errno::EPERM)?;
+        let instance = self.simulated_file(epoll_fd, Errno::EINVAL)?;
+        let Object::Epoll(epoll) = &instance.object else {
+            return Err(Errno::EINVAL.into());
+        };
+
+        if let Object::Epoll(_) = file.object {
+            // The placeholders are real instances, so the kernel rejects a cycle of them.
+            self.execute_call(call)?;
+        }
         epoll.control(operation, fd, file, event)?;
         SUCCESS
     }
 
     pub(super) async fn epoll_wait(&mut self, call: Call) -> SyscallResult {
-        decode!(call, fd: Fd, array: Ptr, limit: i32, timeout: u64, mask: Ptr);
-        let file = self.process.file(fd).ok_or(Errno::EBADF)?;
+        decode!(call, fd: Fd, array: Ptr, limit: i32, timeout: u64, mask: Ptr, mask_bytes: i64);
+        let file = self.simulated_file(fd, Errno::EINVAL)?;
         let Object::Epoll(epoll) = &file.object else {
             return Err(Errno::EINVAL.into());
         };
@@ -235,12 +243,21 @@ impl Thread {
             Sysno::epoll_pwait2 => self.read_timeout(timeout, Unit::Nanos)?,
             _ => self.deadline_after_ms(timeout as i32),
         };
-        let mask_address = if call.number == Sysno::epoll_wait { 0 } else { mask };
+        let mask_address = if call.number == Sysno::epoll_wait {
+            0
+        } else {
+            signal_mask(mask, mask_bytes)?
+        };
         let wait = Wait {
             mask_address,
             ends_after_pause: true,
             ..Wait::until(deadline)
         };
+
+        // An event that cannot be delivered must not be lost.
+        if array == 0 && !epoll.poll(Waker::noop()).is_empty() {
+            return Err(Errno::EFAULT.into());
+        }
 
         let take_events = |waker: &_| {
             let events = epoll.take_events(limit as usize, waker);
@@ -253,17 +270,26 @@ impl Thread {
 
     /// Handles futex(2). `value` is the number of threads to wake or, for a wait, the value expected at `address`.
     pub(super) async fn futex(&mut self, call: Call) -> SyscallResult {
-        decode!(call, address: Ptr, flags: i32, value: u32, timeout: Ptr, _address2: Ptr, bitset: u32);
+        decode!(call, address: Ptr, flags: i32, value: u32, timeout: Ptr, _address2: Ptr, value3: u32);
         let operation = flags & libc::FUTEX_CMD_MASK;
         let has_bitset = matches!(operation, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
         let futex = Futex {
             process: self.process.leader,
             address,
-            bitset: if has_bitset { bitset } else { u32::MAX },
+            bitset: if has_bitset { value3 } else { u32::MAX },
             is_shared: flags & libc::FUTEX_PRIVATE_FLAG == 0,
         };
 
+        if futex.bitset == 0 || !address.is_multiple_of(size_of::<u32>() as u64) {
+            return Err(Errno::EINVAL.into());
+        }
+        // The kernel identifies a shared futex by its page.
+        if futex.is_shared {
+            non_null(address)?;
+        }
+
         match operation {
+            libc::FUTEX_CMP_REQUEUE if self.tracee.read::<u32>(address)? != value3 => Err(Errno::EAGAIN.into()),
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
                 let woken = self.machine.futexes.wake(futex, value.into());
                 Ok(Outcome::Return(woken))

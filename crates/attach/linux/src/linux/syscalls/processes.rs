@@ -1,7 +1,7 @@
 //! Threads, processes and signals.
 
 use super::time::Unit;
-use super::{Call, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, start_thread};
+use super::{Call, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, non_null, start_thread};
 use crate::ProcessError;
 use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
 use crate::linux::injector::Arg::{Bytes, Int};
@@ -170,21 +170,56 @@ impl Thread {
     /// Handles the calls that would reveal the real machine or its load.
     pub(super) fn describe_machine(&self, call: Call) -> SyscallResult {
         match_call!(call, {
-            sched_getaffinity(_pid: i32, _length: usize, mask: Ptr) => {
-                self.tracee.write(mask, (1u64 << CPU_COUNT) - 1)?;
-                return Ok(Outcome::Return(size_of::<u64>() as u64));
-            },
-            // The kernel returns 20 minus the nice value.
-            getpriority() => return Ok(Outcome::Return(20)),
-            sched_getparam(_pid: i32, priority: Ptr) => self.tracee.write(priority, 0u32)?,
             getcpu(cpu: Ptr, numa_node: Ptr) => {
                 self.tracee.write_optional(cpu, 0u32)?;
                 self.tracee.write_optional(numa_node, 0u32)?;
             },
-            getrusage(_who: i32, usage: Ptr) => self.tracee.write(usage, NO_USAGE)?,
+            getrusage(who: i32, usage: Ptr) => match who {
+                libc::RUSAGE_SELF | libc::RUSAGE_CHILDREN | libc::RUSAGE_THREAD => self.tracee.write(usage, NO_USAGE)?,
+                _ => return Err(Errno::EINVAL.into()),
+            },
             sysinfo(address: Ptr) => self.tracee.write(address, self.system_info())?,
         });
         SUCCESS
+    }
+
+    /// Reports the default scheduling parameters, for every thread.
+    pub(super) fn describe_scheduling(&self, call: Call) -> SyscallResult {
+        const MASK_BYTES: u32 = u64::BITS / 8;
+
+        match_call!(call, {
+            sched_getaffinity(pid: i32, length: u32, mask: Ptr) => {
+                if length == 0 || !length.is_multiple_of(MASK_BYTES) {
+                    return Err(Errno::EINVAL.into());
+                }
+                self.check_thread_exists(pid)?;
+                self.tracee.write(mask, (1u64 << CPU_COUNT) - 1)?;
+                Ok(Outcome::Return(MASK_BYTES.into()))
+            },
+            sched_getparam(pid: i32, priority: Ptr) => {
+                non_null(priority).or(Err(Errno::EINVAL))?;
+                self.check_thread_exists(pid)?;
+                self.tracee.write(priority, 0u32)?;
+                SUCCESS
+            },
+            sched_getscheduler(pid: i32) => {
+                self.check_thread_exists(pid)?;
+                Ok(Outcome::Return(libc::SCHED_OTHER as u64))
+            },
+            getpriority() => {
+                // The kernel checks the arguments. It returns 20 minus the nice value, which is that of the simulator.
+                self.execute_call(call)?;
+                Ok(Outcome::Return(20))
+            },
+        })
+    }
+
+    /// Fails with `ESRCH` unless a thread of the host has this ID. 0 stands for the caller.
+    fn check_thread_exists(&self, id: i32) -> Result<(), SyscallError> {
+        if id != 0 {
+            self.execute(Sysno::getpgid, &[id as u64])?;
+        }
+        Ok(())
     }
 
     /// Returns a `struct sysinfo`.

@@ -1,10 +1,11 @@
 //! Sockets, apart from reading and writing.
 
-use super::{Call, Fd, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use super::{Call, Fd, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call};
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
 use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
+use crate::linux::readiness::ShutDown;
 use crate::linux::socket_address::{self, Family};
-use crate::linux::socket_options::{self, OptionKey};
+use crate::linux::socket_options::{self, OptionKey, leading_integers};
 use crate::linux::tcp::TcpSocket;
 use crate::linux::thread::{SyscallError, Thread};
 use crate::linux::unix::{self, UnixSocket};
@@ -12,68 +13,124 @@ use nix::errno::Errno;
 use nix::libc;
 use schism_sim::net::TcpOptions;
 use std::cell::RefCell;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use syscalls::Sysno;
 
 /// The bits of a socket type that are not flags.
 const TYPE_MASK: i32 = 0xf;
+/// The flags of socket(2) and accept4(2).
+const SOCKET_FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
+/// The highest address family (`AF_XDP`) and socket type (`SOCK_PACKET`) of the simulated release of Linux.
+const LAST_FAMILY: i32 = 44;
+const LAST_TYPE: i32 = 10;
 /// The length of the longest socket option that is stored, in bytes.
 const MAX_OPTION_BYTES: usize = 256;
 
 impl Thread {
-    /// Writes as much of `value` as fits in a buffer, and its length to `length_address`. Does nothing if `address` is
-    /// null.
-    pub(super) fn write_sized(&self, address: Ptr, length_address: Ptr, value: &[u8]) -> Result<(), Errno> {
+    /// Reads the `socklen_t` that gives the size of a buffer.
+    fn read_capacity(&self, address: Ptr) -> Result<usize, Errno> {
+        usize::try_from(self.tracee.read::<i32>(address)?).or(Err(Errno::EINVAL))
+    }
+
+    /// Returns a `sockaddr` to the program, which learns the whole length even if less has fitted.
+    fn write_name(&self, address: Ptr, length_address: Ptr, name: &[u8]) -> Result<(), Errno> {
+        let copied_bytes = name.len().min(self.read_capacity(length_address)?);
+        self.tracee.write_slice(address, &name[..copied_bytes])?;
+        self.tracee.write(length_address, name.len() as u32)
+    }
+
+    /// Like [`Thread::write_name`], but does nothing if `address` is null.
+    pub(super) fn write_optional_name(&self, address: Ptr, length_address: Ptr, name: &[u8]) -> Result<(), Errno> {
         if address == 0 {
             return Ok(());
         }
-        let length = value.len().min(self.tracee.read::<u32>(length_address)? as usize);
-        self.tracee.write_slice(address, &value[..length])?;
-        self.tracee.write(length_address, length as u32)
+        self.write_name(address, length_address, name)
+    }
+
+    /// Reads a `sockaddr` of any family.
+    pub(super) fn read_name(&self, address: Ptr, length: u32) -> Result<Vec<u8>, Errno> {
+        if length as usize > size_of::<libc::sockaddr_storage>() {
+            return Err(Errno::EINVAL);
+        }
+        self.tracee.read_slice(address, length as usize)
     }
 
     fn socket_file(&self, fd: Fd) -> Result<Rc<OpenFile>, Errno> {
-        self.process
-            .file(fd)
-            .filter(|file| file.object.is_socket())
-            .ok_or_else(|| self.descriptor_error(fd, Errno::ENOTSOCK))
+        let file = self.simulated_file(fd, Errno::ENOTSOCK)?;
+        if file.object.is_socket() {
+            Ok(file)
+        } else {
+            Err(Errno::ENOTSOCK)
+        }
     }
 
-    pub(super) fn socket(&self, family: i32, flags: i32, protocol: i32) -> SyscallResult {
-        let object = match (family, flags & TYPE_MASK, protocol) {
+    fn unix_socket(&self, socket_type: i32, protocol: i32) -> Result<UnixSocket<PassedFile>, Errno> {
+        if protocol != 0 && protocol != libc::PF_UNIX {
+            return Err(Errno::EPROTONOSUPPORT);
+        }
+        let socket_type = match socket_type {
+            libc::SOCK_STREAM | libc::SOCK_SEQPACKET | libc::SOCK_DGRAM => socket_type,
+            libc::SOCK_RAW => libc::SOCK_DGRAM,
+            _ => return Err(Errno::ESOCKTNOSUPPORT),
+        };
+        Ok(UnixSocket::new(socket_type, self.process.leader.sandbox_id()?))
+    }
+
+    /// Creates the socket that the arguments of socket(2) ask for.
+    fn new_socket(&self, family: i32, flags: i32, protocol: i32) -> Result<Object, SyscallError> {
+        check_flags(flags, TYPE_MASK | SOCKET_FLAGS)?;
+        let socket_type = flags & TYPE_MASK;
+        if !(libc::AF_UNIX..=LAST_FAMILY).contains(&family) {
+            return Err(Errno::EAFNOSUPPORT.into());
+        }
+        if socket_type > LAST_TYPE {
+            return Err(Errno::EINVAL.into());
+        }
+
+        Ok(match (family, socket_type, protocol) {
             (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Object::Tcp(Rc::default()),
             (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
                 Object::Udp(RefCell::default())
             }
-            (libc::AF_UNIX, socket_type, _) => {
-                Object::Unix(UnixSocket::new(socket_type, self.process.leader.sandbox_id()?))
-            }
+            (libc::AF_UNIX, ..) => Object::Unix(self.unix_socket(socket_type, protocol)?),
             (libc::AF_NETLINK, _, libc::NETLINK_ROUTE) => {
                 let socket = UnixSocket::new(libc::SOCK_DGRAM, 0);
                 socket.set_address(netlink_address(NETLINK_PORT));
                 Object::Netlink(socket)
             }
+            (libc::AF_INET | libc::AF_INET6, ..) if !(0..=libc::IPPROTO_MPTCP).contains(&protocol) => {
+                return Err(Errno::EINVAL.into());
+            }
+            (libc::AF_INET | libc::AF_INET6, 0, _) => return Err(Errno::ESOCKTNOSUPPORT.into()),
             // Programs expect this error from a kernel without a protocol such as MPTCP.
             (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
             // Tools such as `ss` then read the tables in `/proc/net`.
             (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG) => return Err(Errno::EPROTONOSUPPORT.into()),
+            (libc::AF_INET | libc::AF_INET6 | libc::AF_NETLINK, ..) => {
+                return self.refuse("socket", Errno::EPROTONOSUPPORT);
+            }
             _ => return self.refuse("socket", Errno::EAFNOSUPPORT),
-        };
+        })
+    }
 
-        let file = self.machine.open(object, flags);
+    pub(super) fn socket(&self, family: i32, flags: i32, protocol: i32) -> SyscallResult {
+        let file = self.machine.open(self.new_socket(family, flags, protocol)?, flags);
         if family == libc::AF_INET6 {
             file.family.set(Family::Ipv6);
         }
         self.return_file(file, flags)
     }
 
-    pub(super) fn socketpair(&self, flags: i32, array: Ptr) -> SyscallResult {
-        let owner = self.process.leader.sandbox_id()?;
-        let first = UnixSocket::new(flags & TYPE_MASK, owner);
-        let second = UnixSocket::new(flags & TYPE_MASK, owner);
-        first.join(&second);
-        self.open_pair([Object::Unix(first), Object::Unix(second)], array, flags)
+    pub(super) fn socketpair(&self, family: i32, flags: i32, protocol: i32, array: Ptr) -> SyscallResult {
+        let sockets = [
+            self.new_socket(family, flags, protocol)?,
+            self.new_socket(family, flags, protocol)?,
+        ];
+        let [Object::Unix(first), Object::Unix(second)] = &sockets else {
+            return Err(Errno::EOPNOTSUPP.into());
+        };
+        first.join(second);
+        self.open_pair(sockets, array, flags)
     }
 
     pub(super) fn configure_socket(&self, call: Call) -> SyscallResult {
@@ -81,11 +138,14 @@ impl Thread {
         let file = self.socket_file(fd)?;
 
         match_call!(call, {
-            bind(fd: Fd, name: Ptr, length: u32) => match &file.object {
-                Object::Tcp(_) | Object::Udp(_) => self.bind_ip(&file, name)?,
-                Object::Unix(socket) => socket.set_address(self.bind_unix(&file, fd, name, length)?),
-                // A netlink socket binds to subscribe to changes of the interfaces, which never change.
-                _ => {}
+            bind(_fd: Fd, address: Ptr, length: u32) => {
+                let name = self.read_name(address, length)?;
+                match &file.object {
+                    Object::Tcp(_) | Object::Udp(_) => self.bind_ip(&file, &name)?,
+                    Object::Unix(socket) => self.bind_unix(call, socket, &name)?,
+                    // A netlink socket binds to subscribe to changes of the interfaces, which never change.
+                    _ => {}
+                }
             },
             listen(_fd: Fd, backlog: u32) => match &file.object {
                 Object::Tcp(socket) => socket.listen(backlog)?,
@@ -93,32 +153,35 @@ impl Thread {
                 _ => return Err(Errno::EOPNOTSUPP.into()),
             },
             shutdown(_fd: Fd, how: i32) => match &file.object {
-                Object::Tcp(socket) => socket.shutdown(how)?,
-                Object::Unix(socket) => socket.shutdown(how),
-                _ => return Err(Errno::ENOTCONN.into()),
+                Object::Tcp(socket) => socket.shutdown(ShutDown::decode(how)?)?,
+                Object::Udp(socket) => socket.borrow_mut().shutdown(ShutDown::decode(how)?)?,
+                Object::Unix(socket) => socket.shutdown(ShutDown::decode(how)?),
+                _ => return Err(Errno::EOPNOTSUPP.into()),
             },
             getsockname(_fd: Fd, name: Ptr, length: Ptr) | getpeername(_fd: Fd, name: Ptr, length: Ptr) =>
-                self.write_sized(name, length, &socket_name(call.number, &file)?)?,
+                self.write_name(name, length, &socket_name(call.number, &file)?)?,
         });
         SUCCESS
     }
 
     /// Handles setsockopt(2): validates the option, applies it to the socket, and stores its value for `getsockopt`.
     pub(super) fn set_option(&self, call: Call) -> SyscallResult {
-        decode!(call, fd: Fd, level: i32, name: i32, address: Ptr, length: u32);
+        decode!(call, fd: Fd, level: i32, name: i32, address: Ptr, length: i32);
+        let length = usize::try_from(length).or(Err(Errno::EINVAL))?;
         let file = self.socket_file(fd)?;
         let key = (level, name);
-        let value = self
-            .tracee
-            .read_slice::<u8>(address, (length as usize).min(MAX_OPTION_BYTES))?;
-
-        match (level, &file.object) {
-            // These options would merge or split datagrams. Programs probe for them.
-            (libc::SOL_UDP, _) => return Err(Errno::ENOPROTOOPT.into()),
-            (libc::SOL_TCP | libc::SOL_IP, Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
-            (libc::SOL_IPV6, _) if file.family.get() == Family::Ipv4 => return Err(Errno::ENOPROTOOPT.into()),
-            _ => {}
+        match &file.object {
+            _ if has_level(&file, level) => {}
+            Object::Unix(_) => return Err(Errno::EOPNOTSUPP.into()),
+            _ => return Err(Errno::ENOPROTOOPT.into()),
         }
+        // These options would merge or split datagrams. Programs probe for them.
+        if level == libc::SOL_UDP {
+            return Err(Errno::ENOPROTOOPT.into());
+        }
+
+        let passed = self.tracee.read_slice::<u8>(address, length.min(MAX_OPTION_BYTES))?;
+        let value = socket_options::normalize(key, &passed)?;
 
         // Set the option on a copy first. Other kinds of socket use default TCP options to validate and parse it.
         let integers = leading_integers(&value);
@@ -155,14 +218,21 @@ impl Thread {
         }
     }
 
-    /// Handles getsockopt(2). An option that the socket's state does not determine has the value last set, or zeros.
+    /// Handles getsockopt(2). An option that the socket's state does not determine has the value last set, if any.
     pub(super) fn get_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: Ptr);
         let file = self.socket_file(fd)?;
         let key = (level, name);
 
-        let bytes = match (key, &file.object) {
-            ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
+        if !has_level(&file, level) {
+            let is_ipv6 = file.family.get() == Family::Ipv6;
+            return Err(if is_ipv6 { Errno::ENOPROTOOPT } else { Errno::EOPNOTSUPP }.into());
+        }
+
+        let capacity = self.read_capacity(length)?;
+
+        let mut bytes = match (key, &file.object) {
+            _ if level == libc::SOL_UDP || !socket_options::exists(key) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => self.peer_credentials(socket),
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
                 // Only the state is reported.
@@ -174,11 +244,13 @@ impl Thread {
                 Some(value) => value.to_ne_bytes().to_vec(),
                 None => file
                     .option(key)
-                    .map_or_else(|| vec![0; MAX_OPTION_BYTES], |stored| stored.clone()),
+                    .map_or_else(|| socket_options::default_value(key), |stored| stored.clone()),
             },
         };
 
-        self.write_sized(value, length, &bytes)?;
+        bytes.truncate(capacity);
+        self.tracee.write_slice(value, &bytes)?;
+        self.tracee.write(length, bytes.len() as u32)?;
         SUCCESS
     }
 
@@ -195,15 +267,18 @@ impl Thread {
 
     pub(super) async fn connect(&mut self, fd: Fd, address: Ptr, length: u32) -> SyscallResult {
         let file = self.socket_file(fd)?;
+        let name = self.read_name(address, length)?;
+        let disconnects = socket_address::domain(&name) == Some(libc::AF_UNSPEC);
+
         match &file.object {
-            Object::Tcp(socket) => {
-                self.connect_tcp(&file, socket, self.read_destination(&file, address)?)
-                    .await?
-            }
-            Object::Udp(socket) => self.connect_udp(&file, socket, address)?,
+            Object::Tcp(_) if disconnects => return self.refuse("connect(AF_UNSPEC)", Errno::EAFNOSUPPORT),
+            Object::Tcp(socket) => self.connect_tcp(&file, socket, &name).await?,
+            Object::Udp(socket) if disconnects => socket.borrow_mut().disconnect(),
+            Object::Udp(socket) => self.connect_udp(&file, socket, &name)?,
+            Object::Unix(socket) if disconnects && socket.socket_type == libc::SOCK_DGRAM => socket.disconnect(),
             Object::Unix(socket) => {
                 self.name_for_credentials(fd, socket)?;
-                let target = self.find_unix_socket(fd, address, length)?;
+                let target = self.find_unix_socket(fd, socket, &name)?;
                 self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await?;
             }
             _ => {}
@@ -212,16 +287,12 @@ impl Thread {
     }
 
     /// Starts to connect and, if the socket is blocking, waits for the result.
-    async fn connect_tcp(
-        &mut self,
-        file: &OpenFile,
-        socket: &Rc<TcpSocket>,
-        peer: SocketAddr,
-    ) -> Result<(), SyscallError> {
+    async fn connect_tcp(&mut self, file: &OpenFile, socket: &Rc<TcpSocket>, name: &[u8]) -> Result<(), SyscallError> {
+        let peer = self.parse_destination(file, name)?;
         let host = self.machine.host.clone();
         let first_attempt = socket.connect(&host, peer);
         let is_in_progress = matches!(first_attempt, Err(Errno::EINPROGRESS | Errno::EALREADY));
-        if file.is_nonblocking.get() || !is_in_progress {
+        if file.is_nonblocking() || !is_in_progress {
             return Ok(first_attempt?);
         }
 
@@ -240,6 +311,7 @@ impl Thread {
     }
 
     pub(super) async fn accept(&mut self, fd: Fd, address: Ptr, length: Ptr, flags: i32) -> SyscallResult {
+        check_flags(flags, SOCKET_FLAGS)?;
         let file = self.socket_file(fd)?;
         let attempt = || match &file.object {
             Object::Tcp(listener) => {
@@ -254,9 +326,12 @@ impl Thread {
             _ => Err(Errno::EOPNOTSUPP),
         };
         let no_message_flags = 0;
-        let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, no_message_flags, attempt).await?;
+        let (peer, object) = self
+            .retry_until_shut_down(&file, no_message_flags, attempt)
+            .await?
+            .ok_or(Errno::EINVAL)?;
 
-        self.write_sized(address, length, &peer)?;
+        self.write_optional_name(address, length, &peer)?;
         let accepted = self.machine.open(object, flags);
         let outcome = self.return_file(accepted.clone(), flags)?;
 
@@ -270,12 +345,16 @@ impl Thread {
     }
 }
 
-/// Returns the first two integers in the value of an option. Missing bytes are zero.
-fn leading_integers(value: &[u8]) -> [i32; 2] {
-    let mut bytes = [0u8; 8];
-    let length = value.len().min(bytes.len());
-    bytes[..length].copy_from_slice(&value[..length]);
-    bytemuck::cast(bytes)
+/// Returns `true` if the socket has options at `level`.
+fn has_level(file: &OpenFile, level: i32) -> bool {
+    match (level, &file.object) {
+        (libc::SOL_IPV6, _) => file.family.get() == Family::Ipv6,
+        (libc::SOL_SOCKET, _)
+        | (libc::SOL_IP | libc::SOL_TCP, Object::Tcp(_))
+        | (libc::SOL_IP | libc::SOL_UDP, Object::Udp(_))
+        | (libc::SOL_NETLINK, Object::Netlink(_)) => true,
+        _ => false,
+    }
 }
 
 /// Returns the `sockaddr` that getsockname(2) or getpeername(2) reports.
@@ -305,6 +384,7 @@ fn describe_at_socket_level(file: &OpenFile, name: i32) -> Option<i32> {
     Some(match (name, &file.object) {
         (libc::SO_ERROR, Object::Tcp(socket)) => code(socket.take_error()),
         (libc::SO_ERROR, Object::Udp(socket)) => code(socket.borrow_mut().take_error()),
+        (libc::SO_ERROR, Object::Unix(socket)) => code(socket.take_error()),
         (libc::SO_TYPE, Object::Unix(socket)) => socket.socket_type,
         (libc::SO_TYPE, Object::Tcp(_)) => libc::SOCK_STREAM,
         (libc::SO_TYPE, _) => libc::SOCK_DGRAM,

@@ -1,12 +1,15 @@
 //! Copying between descriptors: sendfile(2) and splice(2).
 
 use super::io::CHUNK_BYTES;
-use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
-use crate::linux::descriptor::{Object, OpenFile};
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call};
+use crate::linux::descriptor::{Descriptor, OpenFile};
 use crate::linux::thread::{SyscallError, Thread};
 use crate::pipe::ReadMode;
 use nix::errno::Errno;
-use nix::libc::{MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_NONBLOCK};
+use nix::libc::{
+    MSG_DONTWAIT, O_ACCMODE, O_APPEND, O_RDONLY, O_WRONLY, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_GIFT, SPLICE_F_MORE,
+    SPLICE_F_MOVE, SPLICE_F_NONBLOCK,
+};
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
@@ -27,7 +30,27 @@ enum End {
 impl End {
     fn is_pipe(&self) -> bool {
         let End::Simulated(file) = self else { return false };
-        matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_))
+        file.object.is_pipe()
+    }
+
+    /// Returns the access mode and the status flags.
+    fn flags(&self) -> Result<i32, Errno> {
+        match self {
+            End::Simulated(file) => Ok(file.flags()),
+            End::Kernel { file, .. } => {
+                let flags = rustix::fs::fcntl_getfl(file).map_err(|error| file_error(error.into()))?;
+                Ok(flags.bits() as i32)
+            }
+        }
+    }
+
+    /// Fails unless the end can be copied from or to, at the offset that the program may have given.
+    fn check_kind(&self, offset_address: Ptr) -> Result<(), Errno> {
+        let is_valid = match self {
+            End::Simulated(file) => offset_address == 0 && (file.object.is_pipe() || file.object.is_socket()),
+            End::Kernel { offset, .. } => (*offset as i64) >= 0,
+        };
+        if is_valid { Ok(()) } else { Err(Errno::EINVAL) }
     }
 
     /// Returns the flags for waiting on this end, given those of splice(2), which apply only to pipes.
@@ -60,20 +83,44 @@ impl CopyRequest {
                 CopyRequest { is_sendfile: false, in_fd, in_offset, out_fd, out_offset, count, flags },
         })
     }
+
+    /// Fails unless this call can copy from `source` to `sink`.
+    fn check_ends(&self, source: &End, sink: &End) -> Result<(), Errno> {
+        let lacks_positions = source.is_pipe() || (self.is_sendfile && matches!(source, End::Simulated(_)));
+        if (lacks_positions && self.in_offset != 0) || (sink.is_pipe() && self.out_offset != 0) {
+            return Err(Errno::ESPIPE);
+        }
+        if source.flags()? & O_ACCMODE == O_WRONLY || sink.flags()? & O_ACCMODE == O_RDONLY {
+            return Err(Errno::EBADF);
+        }
+        source.check_kind(self.in_offset)?;
+        sink.check_kind(self.out_offset)?;
+
+        let has_right_kinds = match (source, sink) {
+            _ if self.is_sendfile => matches!(source, End::Kernel { .. }),
+            (End::Simulated(from), End::Simulated(to)) if from.object.is_same_pipe(&to.object) => false,
+            _ => source.is_pipe() || sink.is_pipe(),
+        };
+        let appends = sink.flags()? & O_APPEND != 0 && !sink.is_pipe();
+        if has_right_kinds && !appends {
+            Ok(())
+        } else {
+            Err(Errno::EINVAL)
+        }
+    }
 }
 
 fn file_error(error: io::Error) -> Errno {
-    Errno::from_raw(error.raw_os_error().unwrap_or(Errno::EIO as i32))
+    match error.raw_os_error().map_or(Errno::EIO, Errno::from_raw) {
+        Errno::EISDIR => Errno::EINVAL,
+        errno => errno,
+    }
 }
 
 impl Thread {
     fn open_end(&self, fd: Fd, offset_address: Ptr) -> Result<End, Errno> {
         if let Some(file) = self.process.file(fd) {
-            return if offset_address == 0 {
-                Ok(End::Simulated(file))
-            } else {
-                Err(Errno::ESPIPE)
-            };
+            return Ok(End::Simulated(file));
         }
 
         let mut file = self.process.leader.copy_descriptor(fd)?;
@@ -113,6 +160,11 @@ impl Thread {
         let request = CopyRequest::decode(call);
         let out_fd = request.out_fd;
 
+        // The kernel would copy real random bytes. Linux 5.12 fails like this too.
+        if let Some(Descriptor::Random) = self.process.descriptor(request.in_fd) {
+            return self.refuse("sendfile or splice from a random device", Errno::EINVAL);
+        }
+
         let is_between_kernel_files = self.process.file(request.in_fd).is_none() && self.process.file(out_fd).is_none();
         if is_between_kernel_files {
             self.touch(out_fd);
@@ -123,16 +175,18 @@ impl Thread {
             };
         }
 
+        if !request.is_sendfile {
+            if request.count == 0 {
+                return SUCCESS;
+            }
+            check_flags(
+                request.flags,
+                SPLICE_F_MOVE | SPLICE_F_NONBLOCK | SPLICE_F_MORE | SPLICE_F_GIFT,
+            )?;
+        }
         let source = self.open_end(request.in_fd, request.in_offset)?;
         let sink = self.open_end(out_fd, request.out_offset)?;
-        let is_allowed = if request.is_sendfile {
-            matches!(source, End::Kernel { .. })
-        } else {
-            source.is_pipe() || sink.is_pipe()
-        };
-        if !is_allowed {
-            return Err(Errno::EINVAL.into());
-        }
+        request.check_ends(&source, &sink)?;
 
         let copied = self.copy_chunks(&source, &sink, &request).await?;
         // The kernel has synced each chunk, which took no time.
@@ -153,7 +207,7 @@ impl Thread {
             match self.copy_chunk(source, sink, request, copied).await {
                 Ok(0) => break,
                 Err(error) if error.is_reported_to_program() && copied > 0 => break,
-                result => copied += self.signal_broken_pipe(result, 0)?,
+                result => copied += result?,
             }
 
             // A blocking `sendfile` copies everything, and `splice` what is available.
@@ -182,8 +236,8 @@ impl Thread {
         let written = match sink {
             End::Simulated(file) => {
                 let flags = sink.wait_flags(request.flags);
-                self.retry(file, SO_SNDTIMEO, flags, || file.object.write(&bytes))
-                    .await?
+                let result = self.retry(file, SO_SNDTIMEO, flags, || file.object.write(&bytes)).await;
+                self.signal_broken_pipe(file, result, flags)?
             }
             End::Kernel { file, offset, .. } => self
                 .with_disk(|| file.write_at(&bytes, offset + done))

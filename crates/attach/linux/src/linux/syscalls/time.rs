@@ -1,6 +1,6 @@
 //! Clocks, sleeps and timers.
 
-use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call, non_null};
 use crate::linux::clock::{Deadline, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
@@ -16,8 +16,6 @@ use syscalls::Sysno;
 
 /// The longest duration or latest time, in seconds. A sum of two such values in nanoseconds does not overflow.
 const MAX_SECONDS: u64 = 1 << 32;
-/// The largest fraction that is accepted, in either [`Unit`].
-const MAX_FRACTION: u64 = 999_999_999;
 /// The simulated time that `sched_yield` takes. A thread that yields in a loop waits for something, so a long time
 /// saves stops.
 const YIELD_DURATION: Duration = Duration::from_micros(50);
@@ -31,14 +29,13 @@ pub(super) enum Unit {
 
 impl Unit {
     pub(super) fn to_duration(self, [seconds, fraction]: [u64; 2]) -> Result<Duration, Errno> {
-        if (seconds as i64) < 0 || fraction > MAX_FRACTION {
-            return Err(Errno::EINVAL);
-        }
-
         let fraction = match self {
             Unit::Nanos => Duration::from_nanos(fraction),
             Unit::Micros => Duration::from_micros(fraction),
         };
+        if (seconds as i64) < 0 || fraction >= Duration::from_secs(1) {
+            return Err(Errno::EINVAL);
+        }
         Ok(Duration::from_secs(seconds.min(MAX_SECONDS)) + fraction)
     }
 
@@ -48,6 +45,24 @@ impl Unit {
             Unit::Micros => span.subsec_micros(),
         };
         [span.as_secs(), fraction.into()]
+    }
+}
+
+/// Fails unless a clock has this ID. A negative one stands for the CPU time of a given process or thread.
+fn check_clock(clock_id: ClockId) -> Result<(), Errno> {
+    match clock_id {
+        ..=libc::CLOCK_BOOTTIME_ALARM | libc::CLOCK_TAI => Ok(()),
+        _ => Err(Errno::EINVAL),
+    }
+}
+
+/// Fails unless the clock with this ID has timers.
+fn check_timer_clock(clock_id: ClockId) -> Result<(), Errno> {
+    match clock_id {
+        libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_MONOTONIC_COARSE => {
+            Err(Errno::EOPNOTSUPP)
+        }
+        _ => check_clock(clock_id),
     }
 }
 
@@ -76,6 +91,21 @@ impl Thread {
         Ok(self.deadline_after(self.read_time(address, unit)?))
     }
 
+    /// Reads the optional timeout of select(2), whose microseconds may exceed a second.
+    pub(super) fn read_select_timeout(&self, address: Ptr) -> Result<Option<Deadline>, Errno> {
+        const MICROS_PER_SECOND: i64 = 1_000_000;
+
+        let Some([seconds, micros]) = self.tracee.read_optional::<[i64; 2]>(address)? else {
+            return Ok(None);
+        };
+        let normalized = [
+            seconds.wrapping_add(micros / MICROS_PER_SECOND),
+            micros % MICROS_PER_SECOND,
+        ];
+        let timeout = Unit::Micros.to_duration(normalized.map(i64::cast_unsigned))?;
+        Ok(self.deadline_after(Some(timeout)))
+    }
+
     /// Reads an optional time of the clock with this ID.
     pub(super) fn read_deadline(&self, address: Ptr, clock_id: ClockId) -> Result<Option<Deadline>, Errno> {
         let reading = self.read_time(address, Unit::Nanos)?;
@@ -86,8 +116,14 @@ impl Thread {
         let clock = &self.machine.clock;
         let since_epoch = clock.read(libc::CLOCK_REALTIME);
         match_call!(call, {
-            clock_gettime(id: ClockId, time: Ptr) => self.tracee.write(time, Unit::Nanos.split(clock.read(id)))?,
-            gettimeofday(time: Ptr) => self.tracee.write_optional(time, Unit::Micros.split(since_epoch))?,
+            clock_gettime(id: ClockId, time: Ptr) => {
+                check_clock(id)?;
+                self.tracee.write(time, Unit::Nanos.split(clock.read(id)))?;
+            },
+            gettimeofday(time: Ptr, zone: Ptr) => {
+                self.tracee.write_optional(time, Unit::Micros.split(since_epoch))?;
+                self.tracee.write_optional(zone, [0i32; 2])?;
+            },
             time(seconds: Ptr) => {
                 self.tracee.write_optional(seconds, since_epoch.as_secs())?;
                 return Ok(Outcome::Return(since_epoch.as_secs()));
@@ -101,15 +137,17 @@ impl Thread {
     }
 
     pub(super) async fn sleep(&mut self, clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) -> SyscallResult {
+        check_timer_clock(clock_id)?;
+        if clock_id == libc::CLOCK_THREAD_CPUTIME_ID {
+            return Err(Errno::EOPNOTSUPP.into());
+        }
+
         let is_absolute = flags & libc::TIMER_ABSTIME != 0;
         let deadline = if is_absolute {
-            self.read_deadline(time, clock_id)
+            self.read_deadline(non_null(time)?, clock_id)?
         } else {
-            self.read_timeout(time, Unit::Nanos)
-        }?;
-        if deadline.is_none() {
-            return Err(Errno::EFAULT.into());
-        }
+            self.read_timeout(non_null(time)?, Unit::Nanos)?
+        };
 
         let result = self.idle(Wait::until(deadline)).await;
         if result.is_err() && !is_absolute {
@@ -132,45 +170,54 @@ impl Thread {
             .map_or([Duration::ZERO; 2], |timer| timer.setting(&self.machine.clock))
     }
 
-    /// Replaces a timer with the one that the `struct itimerspec` at `new` describes, unless that is null. Writes the
-    /// previous setting to `old`, unless that is null.
+    /// Writes the setting of a timer as a `struct itimerspec`, or as a `struct itimerval`.
+    fn write_setting(&self, timer: &RefCell<Option<Timer>>, unit: Unit, address: Ptr) -> SyscallResult {
+        let setting = self.timer_setting(&timer.borrow()).map(|span| unit.split(span));
+        self.tracee.write(address, setting)?;
+        SUCCESS
+    }
+
+    /// Replaces a timer with the one that the `struct itimerspec` at `new` describes. Writes the previous setting to
+    /// `old`, unless that is null.
     fn set_timer(
         &self,
         timer: &RefCell<Option<Timer>>,
         clock_id: ClockId,
         flags: i32,
-        new: Ptr,
-        old: Ptr,
+        [new, old]: [Ptr; 2],
         on_expiry: impl Fn(u64) + 'static,
     ) -> SyscallResult {
-        let previous = self.timer_setting(&timer.borrow()).map(|span| Unit::Nanos.split(span));
-
-        if let Some([interval, first]) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
-            let clock = &self.machine.clock;
-            let interval = Unit::Nanos.to_duration(interval)?;
-            let first = Unit::Nanos.to_duration(first)?;
-            let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-            let deadline = if is_absolute {
-                Deadline::on_clock(clock_id, first)
-            } else {
-                clock.after(first)
-            };
-
-            // A first expiry of 0 disarms the timer.
-            let replacement = match first {
-                Duration::ZERO => None,
-                _ => Some(Timer::start(clock, deadline, interval, on_expiry)),
-            };
-            timer.replace(replacement);
+        let [interval, first] = self.tracee.read::<[[u64; 2]; 2]>(new)?;
+        let interval = Unit::Nanos.to_duration(interval)?;
+        let first = Unit::Nanos.to_duration(first)?;
+        if old != 0 {
+            self.write_setting(timer, Unit::Nanos, old)?;
         }
 
-        self.tracee.write_optional(old, previous)?;
+        let clock = &self.machine.clock;
+        let is_absolute = flags & libc::TIMER_ABSTIME != 0;
+        let deadline = if is_absolute {
+            Deadline::on_clock(clock_id, first)
+        } else {
+            clock.after(first)
+        };
+
+        // A first expiry of 0 disarms the timer.
+        let replacement = match first {
+            Duration::ZERO => None,
+            _ => Some(Timer::start(clock, deadline, interval, on_expiry)),
+        };
+        timer.replace(replacement);
         SUCCESS
     }
 
-    /// Like [`Self::set_timer`], for the timer of the timerfd `fd`. A new setting discards the unread expiries.
-    pub(super) fn timerfd(&self, fd: Fd, flags: i32, new: Ptr, old: Ptr) -> SyscallResult {
-        let file = self.process.file(fd).ok_or(Errno::EBADF)?;
+    /// Sets or queries a timerfd. A new setting discards the unread expiries.
+    pub(super) fn control_timerfd(&self, call: Call) -> SyscallResult {
+        /// With both flags, a step of the wall clock cancels the timer.
+        const BOTH_FLAGS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
+
+        decode!(call, fd: Fd);
+        let file = self.simulated_file(fd, Errno::EINVAL)?;
         let Object::TimerFd {
             clock_id,
             expiries,
@@ -179,17 +226,18 @@ impl Thread {
         else {
             return Err(Errno::EINVAL.into());
         };
-
-        let has_new_setting = new != 0;
-        if has_new_setting {
-            expiries.clear();
+        if call.number == Sysno::timerfd_gettime {
+            decode!(call, _fd: Fd, current: Ptr);
+            return self.write_setting(timer, Unit::Nanos, current);
         }
-        let counter = expiries.clone();
-        self.set_timer(timer, *clock_id, flags, new, old, move |count| counter.add(count))?;
 
-        // With both flags, a step of the wall clock cancels the timer.
-        const CANCEL_FLAGS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
-        let is_cancelled_by_steps = flags & CANCEL_FLAGS == CANCEL_FLAGS && is_wall_clock(*clock_id);
+        decode!(call, _fd: Fd, flags: i32, new: Ptr, old: Ptr);
+        check_flags(flags, BOTH_FLAGS)?;
+        let counter = expiries.clone();
+        self.set_timer(timer, *clock_id, flags, [new, old], move |count| counter.add(count))?;
+        expiries.clear();
+
+        let is_cancelled_by_steps = flags == BOTH_FLAGS && is_wall_clock(*clock_id);
         if is_cancelled_by_steps && let Some(timer) = timer.borrow_mut().as_mut() {
             let counter = expiries.clone();
             timer.watch_steps(&self.machine.clock, move || counter.cancel());
@@ -211,7 +259,7 @@ impl Thread {
     pub(super) fn create_timer(&self, clock_id: ClockId, event: Ptr, id_address: Ptr) -> SyscallResult {
         const NO_SIGNAL: i32 = 0;
 
-        // A negative ID stands for the CPU time of a given process or thread.
+        check_timer_clock(clock_id)?;
         let measures_cpu_time =
             clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
         if measures_cpu_time {
@@ -237,7 +285,8 @@ impl Thread {
         }
         let thread = match method {
             libc::SIGEV_THREAD_ID => Some(self.find_thread(thread_id)?),
-            _ => None,
+            libc::SIGEV_NONE | libc::SIGEV_SIGNAL | libc::SIGEV_THREAD => None,
+            _ => return Err(Errno::EINVAL.into()),
         };
 
         let timer = SignalTimer {
@@ -257,9 +306,6 @@ impl Thread {
 
     /// Sets, queries or deletes the timer whose ID is the first argument of `call`.
     pub(super) fn control_timer(&self, call: Call) -> SyscallResult {
-        const NO_FLAGS: i32 = 0;
-        const KEEP_SETTING: Ptr = 0;
-
         decode!(call, id: i32);
         let timer = self.process.timers.borrow().get(&id).cloned().ok_or(Errno::EINVAL)?;
 
@@ -272,10 +318,11 @@ impl Thread {
         };
 
         match_call!(call, {
-            timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) =>
-                self.set_timer(&timer.timer, timer.clock_id, flags, new, old, on_expiry),
-            timer_gettime(_id: i32, old: Ptr) =>
-                self.set_timer(&timer.timer, timer.clock_id, NO_FLAGS, KEEP_SETTING, old, on_expiry),
+            timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) => {
+                non_null(new).or(Err(Errno::EINVAL))?;
+                self.set_timer(&timer.timer, timer.clock_id, flags, [new, old], on_expiry)
+            },
+            timer_gettime(_id: i32, current: Ptr) => self.write_setting(&timer.timer, Unit::Nanos, current),
             timer_getoverrun() => Ok(Outcome::Return(timer.overruns.get())),
             timer_delete() => {
                 self.process.timers.borrow_mut().remove(&id);
@@ -310,20 +357,28 @@ impl Thread {
         Ok(Outcome::Return(rounded_up))
     }
 
-    /// Handles setitimer(2), or getitimer(2) if `new` is `None`.
-    pub(super) fn interval_timer(&self, which: i32, new: Option<Ptr>, old: Ptr) -> SyscallResult {
-        let previous = self.timer_setting(&self.process.alarm.borrow());
-        if which != libc::ITIMER_REAL {
-            return self.refuse("setitimer for CPU time", Errno::EINVAL);
+    /// Handles setitimer(2) and getitimer(2).
+    pub(super) fn interval_timer(&self, call: Call) -> SyscallResult {
+        decode!(call, which: i32);
+        match which {
+            libc::ITIMER_REAL => {}
+            libc::ITIMER_VIRTUAL | libc::ITIMER_PROF => return self.refuse("setitimer for CPU time", Errno::EINVAL),
+            _ => return Err(Errno::EINVAL.into()),
         }
 
-        if let Some(new) = new {
-            let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
-            self.set_alarm(Unit::Micros.to_duration(interval)?, Unit::Micros.to_duration(first)?);
-        }
-        self.tracee
-            .write_optional(old, previous.map(|span| Unit::Micros.split(span)))?;
-        SUCCESS
+        match_call!(call, {
+            getitimer(_which: i32, current: Ptr) => self.write_setting(&self.process.alarm, Unit::Micros, current),
+            setitimer(_which: i32, new: Ptr, old: Ptr) => {
+                let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
+                let interval = Unit::Micros.to_duration(interval)?;
+                let first = Unit::Micros.to_duration(first)?;
+                if old != 0 {
+                    self.write_setting(&self.process.alarm, Unit::Micros, old)?;
+                }
+                self.set_alarm(interval, first);
+                SUCCESS
+            },
+        })
     }
 
     fn set_alarm(&self, interval: Duration, first: Duration) {

@@ -1,11 +1,11 @@
 //! The names of Unix sockets, and the descriptors and credentials that their messages carry.
 
 use super::files::proc_entry;
-use super::{Fd, Ptr};
+use super::{Call, Fd, Ptr, decode};
 use crate::error::cannot;
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
 use crate::linux::thread::{SyscallError, Thread};
-use crate::linux::unix::{Ancillary, SenderIds, UnixSocket};
+use crate::linux::unix::{Ancillary, SenderIds, SocketName, UNNAMED, UnixSocket};
 use nix::errno::Errno;
 use nix::libc;
 use rustix::net::{self, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix};
@@ -45,6 +45,16 @@ pub(super) struct ControlData {
     pub is_truncated: bool,
 }
 
+/// Fails unless `name` is a `sockaddr_un` with a path or an abstract name.
+pub(super) fn check_name(name: &[u8]) -> Result<(), Errno> {
+    let has_valid_length = name.len() > FAMILY_BYTES && name.len() <= size_of::<libc::sockaddr_un>();
+    if has_valid_length && name.starts_with(&UNNAMED) {
+        Ok(())
+    } else {
+        Err(Errno::EINVAL)
+    }
+}
+
 /// Returns a `sockaddr_un` with the family of `address`, which ends directly after the null-terminated `path`.
 fn with_path(address: &[u8], path: &[u8]) -> Vec<u8> {
     [&address[..FAMILY_BYTES], path, &[0]].concat()
@@ -61,64 +71,88 @@ fn path_of(address: &[u8]) -> Option<String> {
 }
 
 impl Thread {
-    fn read_unix_address(&self, address: Ptr, length: u32) -> Result<Vec<u8>, Errno> {
-        self.tracee
-            .read_slice(address, (length as usize).min(size_of::<libc::sockaddr_un>()))
-    }
-
-    /// Binds a socket and returns its address. The kernel binds the placeholder, which creates the file.
+    /// Binds a socket to the `sockaddr_un` `name`, which the program has passed to `call`.
     pub(super) fn bind_unix(
         &self,
-        file: &Rc<OpenFile>,
-        fd: Fd,
-        address: Ptr,
-        length: u32,
-    ) -> Result<Vec<u8>, SyscallError> {
-        let mut name = self.read_unix_address(address, length)?;
-        if name.len() <= FAMILY_BYTES {
-            // The socket has asked for any name.
-            name = self.automatic_name(fd)?;
-        } else {
-            self.execute(Sysno::bind, &[fd as u64, address, length.into()])?;
-            // Give a path the form in which `find_unix_socket` looks it up.
-            if let Some(path) = path_of(&name) {
-                name = with_path(&name, path.as_bytes());
-            }
+        call: Call,
+        socket: &UnixSocket<PassedFile>,
+        name: &[u8],
+    ) -> Result<(), SyscallError> {
+        decode!(call, fd: Fd);
+        let asks_for_any_name = name == UNNAMED;
+        if asks_for_any_name {
+            return Ok(self.name_automatically(fd, socket)?);
         }
 
-        self.machine
-            .unix_sockets
-            .borrow_mut()
-            .insert(name.clone(), Rc::downgrade(file));
-        Ok(name)
+        check_name(name)?;
+        if let Some(path) = path_of(name) {
+            if socket.has_name() {
+                let find = |path| self.execute(Sysno::access, &[path, libc::F_OK as u64]);
+                return Err(match self.with_scratch(format!("{path}\0").as_bytes(), find) {
+                    Ok(_) => Errno::EADDRINUSE.into(),
+                    Err(SyscallError::Errno(_)) => Errno::EINVAL.into(),
+                    Err(error) => error,
+                });
+            }
+
+            // The kernel binds the placeholder, which creates the file. That of a pair would reject all other sockets.
+            let placeholder = self.process.leader.copy_descriptor(fd)?;
+            net::connect_unspec(&placeholder).map_err(cannot("disconnect a socket"))?;
+            self.execute_call(call)?;
+            // Give the path the form in which `find_unix_socket` looks it up.
+            return Ok(self.register_name(fd, socket, with_path(name, path.as_bytes()))?);
+        }
+
+        if socket.has_name() {
+            return Err(Errno::EINVAL.into());
+        }
+        if self.socket_named(socket, name).is_some() {
+            return Err(Errno::EADDRINUSE.into());
+        }
+        Ok(self.register_name(fd, socket, name.to_vec())?)
     }
 
-    /// Returns an abstract name for the socket `fd`. The kernel would choose a random one.
-    fn automatic_name(&self, fd: Fd) -> Result<Vec<u8>, Errno> {
-        let family = (libc::AF_UNIX as u16).to_ne_bytes();
+    /// Makes the socket `fd` reachable at a `sockaddr_un`.
+    fn register_name(&self, fd: Fd, socket: &UnixSocket<PassedFile>, name: Vec<u8>) -> Result<(), Errno> {
+        let file = self.process.file(fd).ok_or(Errno::EBADF)?;
+        let key = SocketName::new(&name, socket.socket_type);
+        self.machine.unix_sockets.borrow_mut().insert(key, Rc::downgrade(&file));
+        socket.set_address(name);
+        Ok(())
+    }
+
+    /// Returns the open socket that has registered `name`, as `socket` sees that name.
+    fn socket_named(&self, socket: &UnixSocket<PassedFile>, name: &[u8]) -> Option<Rc<OpenFile>> {
+        let key = SocketName::new(name, socket.socket_type);
+        self.machine.unix_sockets.borrow().get(&key)?.upgrade()
+    }
+
+    /// Gives the socket `fd` an abstract name, unless it has a name. The kernel would choose a random one.
+    fn name_automatically(&self, fd: Fd, socket: &UnixSocket<PassedFile>) -> Result<(), Errno> {
+        if socket.has_name() {
+            return Ok(());
+        }
         let name = format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?);
-        Ok([&family, name.as_bytes()].concat())
+        self.register_name(fd, socket, [&UNNAMED, name.as_bytes()].concat())
     }
 
     /// Gives a name to a socket with `SO_PASSCRED` that has none, as Linux does before it connects or sends a datagram.
     pub(super) fn name_for_credentials(&self, fd: Fd, socket: &UnixSocket<PassedFile>) -> Result<(), Errno> {
-        if !socket.passes_credentials() || socket.has_name() {
-            return Ok(());
+        if socket.passes_credentials() {
+            self.name_automatically(fd, socket)?;
         }
-
-        let file = self.process.file(fd).ok_or(Errno::EBADF)?;
-        let name = self.automatic_name(fd)?;
-        socket.set_address(name.clone());
-        self.machine
-            .unix_sockets
-            .borrow_mut()
-            .insert(name, Rc::downgrade(&file));
         Ok(())
     }
 
-    /// Returns the socket that `fd` reaches at a `sockaddr_un`. No service of the real machine is reachable.
-    pub(super) fn find_unix_socket(&self, fd: Fd, address: Ptr, length: u32) -> Result<Weak<OpenFile>, SyscallError> {
-        let mut name = self.read_unix_address(address, length)?;
+    /// Returns the socket that the socket `fd` reaches at a `sockaddr_un`. No service of the real machine is reachable.
+    pub(super) fn find_unix_socket(
+        &self,
+        fd: Fd,
+        socket: &UnixSocket<PassedFile>,
+        name: &[u8],
+    ) -> Result<Weak<OpenFile>, SyscallError> {
+        check_name(name)?;
+        let mut name = name.to_vec();
         if let Some(path) = path_of(&name) {
             if path.starts_with('/') && !self.machine.sandbox.is_writable(path.as_ref()) {
                 return Err(Errno::ENOENT.into());
@@ -126,7 +160,9 @@ impl Thread {
 
             // Only the kernel can resolve a path. Briefly connect the placeholder, which is the real socket behind
             // `fd`, to learn the path under which its peer was bound.
-            self.execute(Sysno::connect, &[fd as u64, address, length.into()])?;
+            self.with_scratch(&name, |address| {
+                self.execute(Sysno::connect, &[fd as u64, address, name.len() as u64])
+            })?;
             let placeholder = self.process.leader.copy_descriptor(fd)?;
             let peer = match net::getpeername(&placeholder) {
                 Ok(Some(peer)) => SocketAddrUnix::try_from(peer).ok(),
@@ -138,8 +174,8 @@ impl Thread {
             name = with_path(&name, bound_path.unwrap_or_default());
         }
 
-        let sockets = self.machine.unix_sockets.borrow();
-        Ok(sockets.get(&name).cloned().ok_or(Errno::ECONNREFUSED)?)
+        let target = self.socket_named(socket, &name).ok_or(Errno::ECONNREFUSED)?;
+        Ok(Rc::downgrade(&target))
     }
 
     /// Like [`Thread::retry`], for a call that waits until the socket `target` has room.
@@ -182,6 +218,9 @@ impl Thread {
             // Each control message is a `struct cmsghdr`, followed by its data and by padding to whole words.
             let [message_bytes, _, level, kind] = self.tracee.read::<[i32; 4]>(address)?;
             let message_bytes = message_bytes as u64;
+            if message_bytes > end - address {
+                return Err(Errno::EINVAL.into());
+            }
             let data_bytes = message_bytes.checked_sub(CONTROL_HEADER_BYTES).ok_or(Errno::EINVAL)? as usize;
             let data = address + CONTROL_HEADER_BYTES;
 
