@@ -12,6 +12,7 @@ mod minimal_store;
 mod operator;
 mod replays;
 mod search;
+mod unsupported_calls;
 mod verdicts;
 mod wall_clock;
 

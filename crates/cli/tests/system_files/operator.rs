@@ -274,7 +274,7 @@ fn program_that_cannot_start_gets_the_refused_calls() {
         &dir,
         RUN,
         exit::HARNESS,
-        "refused these system calls, which it does not implement: semget",
+        "the simulator refused semget: it is not simulated",
     );
 
     // Make it set an unimplemented socket option first.
@@ -284,5 +284,5 @@ fn program_that_cannot_start_gets_the_refused_calls() {
         "import ctypes",
         "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)",
     );
-    assert_prints(&dir, RUN, exit::HARNESS, "setsockopt of SO_RCVLOWAT");
+    assert_prints(&dir, RUN, exit::HARNESS, "setsockopt(SOL_SOCKET, SO_RCVLOWAT)");
 }

@@ -18,7 +18,7 @@ refused = [503]
 "#;
 
 /// Creates a directory with the store, and a scenario with the given faults.
-fn write_store(faults: &str) -> TempDir {
+pub(super) fn write_store(faults: &str) -> TempDir {
     let scenario = format!(
         r#"version = 1
         name = "short"
@@ -36,7 +36,7 @@ fn write_store(faults: &str) -> TempDir {
 }
 
 #[track_caller]
-fn assert_run(dir: &TempDir, mode: &str, code: i32, expected: &str) -> String {
+pub(super) fn assert_run(dir: &TempDir, mode: &str, code: i32, expected: &str) -> String {
     assert_prints(
         dir,
         &format!("run short.toml --system store.toml --set mode={mode}"),
@@ -93,7 +93,7 @@ fn report_of_a_pass_lists_the_refused_calls() {
         "log.seek(0)",
         "log.seek(0)\nos.system('mkfifo pipe')",
     );
-    assert_run(&dir, "correct", 0, "which it does not implement: mknod");
+    assert_run(&dir, "correct", 0, "simulator refused mknod");
 }
 
 /// Creates a directory with a store whose members can change, and a scenario that removes n3 and adds it again.
@@ -154,7 +154,7 @@ fn every_node_must_respond_after_the_faults() {
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
     assert_run(&dir, "correct", 0, "not observable convergence");
     assert_run(&dir, "dead", 1, "n2 does not serve");
-    assert_run(&dir, "refused-call", 70, "does not implement (copy_file_range)");
+    assert_run(&dir, "refused-call", 70, "the simulator refused copy_file_range");
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
         overloaded: false,
         ended_early: false,
         exits: Vec::new(),
-        refused_calls: BTreeSet::new(),
+        unsupported_calls: BTreeSet::new(),
         hardware_randomness: false,
         liveness: LivenessResult::Ok,
         converged: Some(true),

@@ -6,6 +6,7 @@ use crate::terminal_style::Highlight;
 use crate::text_table::{Column, format_rows};
 use schism_checks::history::text_escaping::escape_control_chars;
 use schism_checks::{Verdict, format_seconds};
+use schism_run::verdict::unsupported_calls::may_follow_from_unsupported_call;
 use schism_run::{CompletedRun, RunOutcome};
 use schism_sim::executor::process_table::NodeExit;
 
@@ -71,13 +72,13 @@ pub fn summarize_exit(exit: &NodeExit) -> String {
 
 /// Appends the ways in which the simulator has treated programs differently from Linux.
 pub fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
-    if !outcome.refused_calls.is_empty() {
-        let calls: Vec<&str> = outcome.refused_calls.iter().map(String::as_str).collect();
-        let limit = format!(
-            "refused these system calls, which it does not implement: {}",
-            calls.join(", ")
-        );
-        write_metric(text, "simulator", limit);
+    let may_be_cause = outcome.violations.iter().all(may_follow_from_unsupported_call);
+    if outcome.verdict == Verdict::Violation && may_be_cause && !outcome.unsupported_calls.is_empty() {
+        let caveat = "may have caused this failure, because it does not implement these calls as Linux does";
+        write_metric(text, "simulator", caveat);
+    }
+    for call in &outcome.unsupported_calls {
+        write_metric(text, "simulator", call.to_string());
     }
 
     if outcome.hardware_randomness {

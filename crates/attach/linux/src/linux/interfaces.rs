@@ -13,6 +13,18 @@ const HEADER_BYTES: usize = 16;
 pub(super) const REQUEST_BYTES: usize = 40;
 const NAME_BYTES: usize = 16;
 
+/// The ioctls that [`query`] answers.
+pub(super) const QUERIES: [u64; 8] = [
+    libc::SIOCGIFNAME,
+    libc::SIOCGIFINDEX,
+    libc::SIOCGIFFLAGS,
+    libc::SIOCGIFMTU,
+    libc::SIOCGIFADDR,
+    libc::SIOCGIFNETMASK,
+    libc::SIOCGIFBRDADDR,
+    libc::SIOCGIFHWADDR,
+];
+
 struct Interface {
     index: u32,
     name: &'static str,
@@ -176,7 +188,7 @@ pub(super) fn query(host: HostId, ioctl: u64, request: [u8; REQUEST_BYTES]) -> R
         libc::SIOCGIFNETMASK => socket_address(interface.netmask()),
         libc::SIOCGIFBRDADDR => socket_address(interface.address | !interface.netmask()),
         libc::SIOCGIFHWADDR => [&interface.hardware_type.to_ne_bytes()[..], &interface.hardware_address].concat(),
-        _ => return Err(Errno::EINVAL),
+        _ => unreachable!("ioctl {ioctl:#x} is not one of the queries"),
     };
     Ok(interface.request(&value))
 }

@@ -24,6 +24,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rand::Rng;
 use schism_sim::host::inspection::{HostPrograms, ProcessInfo};
+use schism_sim::host::unsupported_calls::{CallRecord, UnsupportedCall};
 use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::network::ip_address::hosts_file;
 use schism_trace::rng;
@@ -290,6 +291,15 @@ impl Machine {
         Ok(())
     }
 
+    pub(super) fn record_unsupported_call(&self, call: UnsupportedCall) {
+        let record = CallRecord {
+            host: self.host.id(),
+            time: self.host.scenario_time(),
+            call,
+        };
+        self.host.sim_state().with_limits(|limits| limits.add_call(record));
+    }
+
     /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
     /// the process, which its [`Child`](crate::Child) then does not learn.
     pub(super) fn end_process(&self, process: &Rc<Process>, wait_status: Option<i32>) {
@@ -301,6 +311,13 @@ impl Machine {
 
         process.kill_and_reap();
         self.sandbox.reap_orphans();
+
+        let has_failed = wait_status.is_some_and(|status| status != 0);
+        if has_failed {
+            for call in process.routine_calls.borrow().recent() {
+                self.record_unsupported_call(call);
+            }
+        }
 
         process.release_resources();
         process.report_exit(wait_status.map(ExitStatus::from_raw));

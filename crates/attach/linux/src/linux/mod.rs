@@ -13,6 +13,8 @@
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
 //!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
+//! * `routine_calls`: the unsupported calls that matter only just before a failure. `constant_names` and `remedies` have
+//!   the words with which reports describe unsupported calls.
 //! * `spin`: finds the cycle of a thread that spins.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `thread_status` reads `/proc`. `watchdog` interrupts threads that do not stop.
@@ -20,6 +22,7 @@
 
 mod assertion_file;
 mod clock;
+mod constant_names;
 mod counter;
 mod cpuid_patch;
 mod descriptor;
@@ -40,6 +43,8 @@ mod process;
 #[allow(unsafe_code)]
 mod raw;
 mod readiness;
+mod remedies;
+mod routine_calls;
 mod sandbox;
 mod seccomp;
 mod signals;

@@ -4,6 +4,7 @@ use super::clock::Timer;
 use super::descriptor::{Descriptor, OpenFile};
 use super::hardware::{RESOURCE_LIMITS, ResourceLimits};
 use super::raw::SignalInfo;
+use super::routine_calls::RoutineCalls;
 use super::signals::{SignalTimer, StopEvent};
 use super::tracee::Tracee;
 use crate::exit_description::file_name;
@@ -85,6 +86,7 @@ pub(super) struct Process {
     pub output: Rc<Output>,
     /// The time at which the process last wrote a stack trace to `output`.
     pub stack_trace_at: Cell<Option<TrueTime>>,
+    pub routine_calls: RefCell<RoutineCalls>,
 }
 
 impl Process {
@@ -109,6 +111,7 @@ impl Process {
             status: None,
             output,
             stack_trace_at: Cell::default(),
+            routine_calls: RefCell::default(),
         }
     }
 
@@ -144,6 +147,7 @@ impl Process {
         self.ignores_child_stops.set(false);
         self.timers.take();
         self.aio_contexts.take();
+        self.routine_calls.take();
         self.is_independent.set(true);
     }
 

@@ -25,45 +25,32 @@ const SWITCHES: &[OptionKey] = &[
     (SOL_IP, IP_PKTINFO), (SOL_IP, IP_FREEBIND), (SOL_IPV6, IPV6_V6ONLY), (SOL_TCP, TCP_NODELAY), (SOL_TCP, TCP_CORK),
 ];
 
-/// The name of multicast in the list of refused calls.
-pub(super) const MULTICAST: &str = "UDP multicast and broadcast (list the peers' addresses instead)";
-
 /// The options that permit binding to an address that the host lacks.
 pub(super) const FREE_BINDING: [OptionKey; 2] = [(SOL_IP, IP_FREEBIND), (SOL_IPV6, IPV6_FREEBIND)];
 
-/// The options that are only stored. The simulator reads the two timeouts, `IPV6_V6ONLY` and the requests for packet
-/// information and credentials. The others select how packets are marked, routed or paced, or when a connection is
-/// accepted, which no program can observe on the simulated network.
+/// The options that are stored, and that the simulator reads when it needs them. A broadcast is refused when it is sent.
 #[rustfmt::skip]
 const STORED: &[OptionKey] = &[
-    (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_BROADCAST),
-    (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE), (SOL_SOCKET, SO_PASSCRED),
-    (SOL_IP, IP_PKTINFO), (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL),
-    (SOL_IP, IP_BIND_ADDRESS_NO_PORT), (SOL_IP, IP_RECVERR),
-    (SOL_IPV6, IPV6_V6ONLY), (SOL_IPV6, IPV6_RECVPKTINFO), (SOL_IPV6, IPV6_TCLASS), (SOL_IPV6, IPV6_UNICAST_HOPS),
-    (SOL_IPV6, IPV6_MTU_DISCOVER), (SOL_IPV6, IPV6_RECVERR),
-    (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT), (SOL_TCP, TCP_QUICKACK),
+    (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PASSCRED), (SOL_SOCKET, SO_BROADCAST),
+    (SOL_IP, IP_PKTINFO), (SOL_IPV6, IPV6_V6ONLY), (SOL_IPV6, IPV6_RECVPKTINFO), (SOL_TCP, TCP_QUICKACK),
 ];
 
-/// Lists the options of each level with their names.
-macro_rules! named_options {
-    ($($level:ident: $($option:ident),+;)+) => {
-        &[$($((($level, $option), stringify!($option)),)+)+]
-    };
-}
+/// The options that are stored without an effect. Most select how packets are marked, routed or paced.
+#[rustfmt::skip]
+const IGNORED: &[OptionKey] = &[
+    (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE),
+    (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL),
+    (SOL_IP, IP_BIND_ADDRESS_NO_PORT), (SOL_IP, IP_RECVERR),
+    (SOL_IPV6, IPV6_TCLASS), (SOL_IPV6, IPV6_UNICAST_HOPS), (SOL_IPV6, IPV6_MTU_DISCOVER), (SOL_IPV6, IPV6_RECVERR),
+    (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT),
+];
 
-/// The names of the common options that are not implemented.
-const REFUSED_NAMES: &[(OptionKey, &str)] = named_options! {
-    SOL_SOCKET: SO_ATTACH_FILTER, SO_ATTACH_REUSEPORT_CBPF, SO_BINDTODEVICE, SO_BUSY_POLL, SO_DEBUG, SO_INCOMING_CPU,
-        SO_MARK, SO_NO_CHECK, SO_PEEK_OFF, SO_RCVLOWAT, SO_RXQ_OVFL, SO_SNDLOWAT, SO_TIMESTAMP,
-        SO_TIMESTAMPING, SO_TIMESTAMPNS, SO_TXTIME, SO_ZEROCOPY;
-    SOL_IP: IP_HDRINCL, IP_MINTTL, IP_OPTIONS, IP_RECVORIGDSTADDR, IP_RECVTOS, IP_RECVTTL,
-        IP_TRANSPARENT;
-    SOL_IPV6: IPV6_DONTFRAG, IPV6_MTU, IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS, IPV6_TRANSPARENT;
-    SOL_TCP: TCP_FASTOPEN_CONNECT, TCP_INQ, TCP_LINGER2, TCP_MAXSEG, TCP_MD5SIG, TCP_NOTSENT_LOWAT, TCP_SYNCNT,
-        TCP_THIN_LINEAR_TIMEOUTS, TCP_ULP, TCP_WINDOW_CLAMP;
-    SOL_UDP: UDP_CORK, UDP_GRO, UDP_SEGMENT;
-};
+/// The options that describe a socket, and that a program can only read.
+#[rustfmt::skip]
+const DESCRIPTIVE: &[OptionKey] = &[
+    (SOL_SOCKET, SO_ERROR), (SOL_SOCKET, SO_TYPE), (SOL_SOCKET, SO_DOMAIN), (SOL_SOCKET, SO_PROTOCOL),
+    (SOL_SOCKET, SO_ACCEPTCONN), (SOL_SOCKET, SO_PEERCRED), (SOL_TCP, TCP_MAXSEG),
+];
 
 /// Returns the size of a buffer for which a program has requested `bytes`.
 pub(super) fn buffer_bytes(bytes: i32) -> usize {
@@ -167,22 +154,35 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
         // The value of this option starts with an interface, which may be 0.
         (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP) => return Ok(false),
         // Accept the options that only need to be stored, and turning off any other feature, which changes nothing.
-        _ => return Ok(STORED.contains(&key) || FREE_BINDING.contains(&key) || (value == 0 && exists(key))),
+        _ if STORED.contains(&key) || IGNORED.contains(&key) || FREE_BINDING.contains(&key) => {}
+        _ => return Ok(value == 0 && exists(key)),
     }
     Ok(true)
 }
 
-/// Returns the name of an option that is not implemented, for the list of refused calls.
-pub(super) fn feature_name(key: OptionKey) -> String {
-    if let Some((_, name)) = REFUSED_NAMES.iter().find(|(known, _)| *known == key) {
-        return format!("setsockopt of {name}");
-    }
-
+/// Returns `true` if setting an option to `value` succeeds, but lacks the effect that it has on Linux.
+pub(super) fn is_ignored(key: OptionKey, value: &[u8]) -> bool {
     match key {
-        (SOL_IP, IP_MULTICAST_IF..=MCAST_MSFILTER)
-        | (SOL_IPV6, IPV6_MULTICAST_IF..=IPV6_DROP_MEMBERSHIP | MCAST_JOIN_GROUP..=MCAST_MSFILTER) => MULTICAST.into(),
-        (level, name) => format!("setsockopt of option {name} at level {level}"),
+        // `close` does not wait for the data to be acknowledged.
+        (SOL_SOCKET, SO_LINGER) => {
+            bytemuck::try_pod_read_unaligned(value).is_ok_and(|linger: [i32; 2]| !linger.contains(&0))
+        }
+        _ => IGNORED.contains(&key) && value.iter().any(|byte| *byte != 0),
     }
+}
+
+/// Returns `true` if a program that reads an option without having set it gets the value that Linux would return.
+pub(super) fn has_real_default(key: OptionKey) -> bool {
+    let can_be_enabled = || set(&mut TcpOptions::default(), key, [1, 0]) == Ok(true);
+    DESCRIPTIVE.contains(&key) || can_be_enabled()
+}
+
+pub(super) fn concerns_multicast(key: OptionKey) -> bool {
+    matches!(
+        key,
+        (SOL_IP, IP_MULTICAST_IF..=MCAST_MSFILTER)
+            | (SOL_IPV6, IPV6_MULTICAST_IF..=IPV6_DROP_MEMBERSHIP | MCAST_JOIN_GROUP..=MCAST_MSFILTER)
+    )
 }
 
 /// Returns an option whose value differs from what was set, or whose default is not zero.

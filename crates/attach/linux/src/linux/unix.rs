@@ -398,7 +398,7 @@ impl<F: Clone> UnixSocket<F> {
         };
 
         let needs_ids = self.passes_credentials() || peer.passes_credentials.get() || peer.awaits_accept.get();
-        let own_ids = ancillary.own_ids.filter(|_| needs_ids);
+        let own_ids = if needs_ids { ancillary.own_ids } else { None };
         let sender = if self.has_name() { self.address() } else { Vec::new() };
         peer.push(Message {
             bytes: bytes[..length].to_vec(),

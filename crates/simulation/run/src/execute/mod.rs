@@ -6,7 +6,7 @@ mod failure_detection;
 use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
 use crate::panic_message;
 use crate::systems::{ExecutorRequirement, SystemProperties};
-use crate::verdict::{checks, process_failures};
+use crate::verdict::{checks, unsupported_calls};
 use crate::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
 use schism_scenario::{HostSettings, RunSpec};
 use schism_sim::sim::{SimulationError, SimulatorKind, simulate_while};
@@ -132,11 +132,11 @@ fn simulate_and_check(
     plan.spec.schedule = std::mem::take(&mut output.schedule);
 
     // The system is not blamed if system calls that the simulator refused may have caused all its violations.
-    let refused_calls = process_failures::suspect_calls(&output, &history);
+    let refused_calls = unsupported_calls::suspect_calls(&output, &history);
     let run = checks::check_run(spec, target, plan, output, history, report, options)?;
 
     check_external_failure(target)?;
-    process_failures::check_blame(&run.outcome.violations, &refused_calls)?;
+    unsupported_calls::check_blame(&run.outcome.violations, &refused_calls)?;
     Ok(run)
 }
 

@@ -10,6 +10,7 @@ use super::outcome::{CompletedRun, RunOutcome, ServerMessages};
 use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
+use super::unsupported_calls::reported_calls;
 use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
 use crate::metrics::write_outages;
@@ -428,7 +429,7 @@ impl CheckInput<'_> {
             overloaded: false,
             ended_early: self.clients.has_ended_early,
             exits: self.explained_exits().map(describe_exit).collect(),
-            refused_calls: self.output.limits.refused_names(),
+            unsupported_calls: reported_calls(self.output, &violations),
             hardware_randomness: self.output.limits.has_hardware_randomness,
             unmet_requirements: Vec::new(),
             liveness: results.recovery.liveness,

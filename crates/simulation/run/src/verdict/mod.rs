@@ -5,6 +5,7 @@
 //! * `recovery_checks`: those of availability during the faults, and of recovery after them.
 //! * `warm_up_trial`: finds violations that point to a wrong description of the system.
 //! * `process_failures`: checks of panics and of nodes that cannot start.
+//! * [`unsupported_calls`]: the system calls of programs for which the simulator may be to blame.
 //! * `exit_causes`: the faults that explain an exit.
 //! * `node_events`: the starts and disk errors of a node, and the faults that target it.
 //! * `findings`: the wording of the violations that this crate detects.
@@ -33,4 +34,5 @@ mod promised_properties;
 pub(crate) mod property_table;
 mod recovery_checks;
 pub(crate) mod second_leaders;
+pub mod unsupported_calls;
 mod warm_up_trial;

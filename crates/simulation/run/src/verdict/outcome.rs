@@ -17,6 +17,7 @@ use schism_scenario::{CoveragePoint, RecordedLeaders, RecordedVerdict, Recording
 use schism_sim::executor::process_table::NodeExit;
 use schism_sim::host::program_inputs::ProgramInputs;
 use schism_sim::host::program_output::ProgramOutput;
+use schism_sim::host::unsupported_calls::UnsupportedCall;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
 use schism_trace::time::ScenarioTime;
@@ -315,9 +316,9 @@ pub struct RunOutcome {
     /// The exits of nodes that were intended or that a fault explains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<String>,
-    /// The system calls that the simulator refused, because it does not implement them.
+    /// The system calls that the simulator refused and, if they concern a violation, those that it approximated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub refused_calls: BTreeSet<String>,
+    pub unsupported_calls: BTreeSet<UnsupportedCall>,
     /// Whether programs could get random numbers from the processor, which the seed does not control.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hardware_randomness: bool,

@@ -3,17 +3,14 @@
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
 use super::node_events::{STARTUP_WINDOW, follows_disk_error, start_times};
-use crate::error::{ErrorClass, RunError};
 use crate::metrics::fault_spans::fault_spans;
-use schism_checks::history::History;
 use schism_checks::{Certificate, CheckName, Finding, Violation};
-use schism_sim::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
+use schism_sim::executor::process_table::{NodeExit, NodePanic, PanicOrigin};
 use schism_sim::sim::SimOutput;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tiny_sort::stable::sort;
 
 /// The time after an injected disk error within which a panic is the process's reaction to that error.
 ///
@@ -101,62 +98,6 @@ pub(super) fn count_own_stops(output: &SimOutput, tick: Duration) -> u64 {
     events
         .filter(|event| event.kind == EventKind::Crash && follows_stop(event))
         .count() as u64
-}
-
-/// Returns the refused system calls that a node may depend on: no process acknowledged a request after it had made
-/// such a call.
-pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
-    let calls = &output.limits.refused_calls;
-    let tolerated: Vec<&str> = calls
-        .iter()
-        .filter(|call| call.has_fallback || has_served_after(call, output, history))
-        .map(|call| call.name.as_str())
-        .collect();
-
-    calls
-        .iter()
-        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(&call.name.as_str()))
-        .cloned()
-        .collect()
-}
-
-/// Returns `true` if the process that made `call` went on to acknowledge a request.
-fn has_served_after(call: &RefusedCall, output: &SimOutput, history: &History) -> bool {
-    let mut crashes = output
-        .trace
-        .events
-        .iter()
-        .filter(|event| event.host == call.host && event.kind == EventKind::Crash);
-    let until = crashes
-        .find(|crash| crash.time >= call.time)
-        .map_or(ScenarioTime::NEVER, |crash| crash.time);
-
-    history.operations.iter().any(|operation| {
-        operation.acknowledger().is_some_and(|by| by.node == call.host) && (call.time..until).contains(&operation.start)
-    })
-}
-
-/// Returns an error if `suspect_calls` may have caused all `violations`. They cannot excuse a wrong response.
-pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), RunError> {
-    let Some(first) = violations.first() else { return Ok(()) };
-
-    let may_be_caused = |Violation { check, certificate }: &Violation| {
-        let is_concerned = |call: &RefusedCall| certificate.nodes.is_empty() || certificate.nodes.contains(&call.host);
-        (*check == CheckName::Panic || !check.is_safety()) && suspect_calls.iter().any(is_concerned)
-    };
-    if !violations.iter().all(may_be_caused) {
-        return Ok(());
-    }
-
-    let mut names: Vec<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
-    sort(&mut names);
-    names.dedup();
-    let message = format!(
-        "the simulator refused system calls that it does not implement ({}), which may be why {}",
-        names.join(", "),
-        first.certificate
-    );
-    Err(RunError::new(ErrorClass::SimulatorLimit, message))
 }
 
 /// Returns a liveness violation for the first node that, at the end of the run, repeatedly exits while it starts.

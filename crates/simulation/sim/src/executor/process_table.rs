@@ -2,6 +2,7 @@
 
 use super::pause_gate::PauseGate;
 use crate::context::RunContext;
+use crate::host::unsupported_calls::{CallRecord, UnsupportedCall};
 use crate::mutex::lock;
 use litemap::LiteMap;
 use rand::Rng;
@@ -100,47 +101,34 @@ impl fmt::Display for ExitReason {
     }
 }
 
-/// A system call that the simulator does not implement, and that it answered with an error.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RefusedCall {
-    /// The host of the calling process.
-    pub host: HostId,
-    /// The time of the call.
-    pub time: ScenarioTime,
-    /// The name of the call, with the option if only that is not implemented.
-    pub name: String,
-    /// Whether the C library and the common runtimes use another call instead, so that no program sees the error.
-    pub has_fallback: bool,
-}
-
 /// The ways in which the simulator has treated the programs of a run differently from Linux.
 #[derive(Debug, Clone, Default)]
 pub struct SimulatorLimits {
-    /// The refused system calls. A call that a host repeats is listed once per second.
-    pub refused_calls: Vec<RefusedCall>,
+    /// The refused and approximated system calls. A call that a host repeats is listed once per second.
+    pub calls: Vec<CallRecord>,
     /// Whether programs could get random numbers from the processor, which the seed does not control.
     pub has_hardware_randomness: bool,
 }
 
 impl SimulatorLimits {
-    /// Returns the names of the refused calls that programs may depend on.
-    pub fn refused_names(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for call in self.refused_calls.iter().filter(|call| !call.has_fallback) {
-            names.insert(call.name.clone());
+    /// Returns the distinct calls of the records that satisfy `is_relevant`.
+    pub fn distinct_calls(&self, is_relevant: impl Fn(&CallRecord) -> bool) -> BTreeSet<UnsupportedCall> {
+        let mut calls = BTreeSet::new();
+        for record in self.calls.iter().filter(|record| is_relevant(record)) {
+            calls.insert(record.call.clone());
         }
-        names
+        calls
     }
 
-    /// Records a refused call, unless the host has made the same call within the last second.
-    pub fn add_refused_call(&mut self, call: RefusedCall) {
+    /// Records a call, unless the host has made the same call within the last second.
+    pub fn add_call(&mut self, record: CallRecord) {
         let mut recent = self
-            .refused_calls
+            .calls
             .iter()
             .rev()
-            .take_while(|known| known.time + Duration::from_secs(1) > call.time);
-        if !recent.any(|known| known.host == call.host && known.name == call.name) {
-            self.refused_calls.push(call);
+            .take_while(|known| known.time + Duration::from_secs(1) > record.time);
+        if !recent.any(|known| known.host == record.host && known.call == record.call) {
+            self.calls.push(record);
         }
     }
 }

@@ -31,6 +31,7 @@ pub mod program_output;
 pub(crate) mod run_local;
 pub mod sdk_assertions;
 pub mod sim_state;
+pub mod unsupported_calls;
 
 pub use crate::context::event_recorder;
 pub use crate::mutex::lock;

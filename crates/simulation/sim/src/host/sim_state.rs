@@ -14,6 +14,7 @@ use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
 use crate::executor::process_table::{PanicOrigin, ProcessTable, SimulatorLimits};
+use crate::host::unsupported_calls::describe_calls;
 use crate::mutex::lock;
 use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
@@ -222,12 +223,13 @@ impl SimState {
         self.context.abort(cause, reason);
     }
 
-    /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused them.
+    /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused or
+    /// approximated.
     pub fn abort_start(&self, mut reason: String) {
-        let calls: Vec<String> = self.with_limits(|limits| limits.refused_names()).into_iter().collect();
+        let calls = self.with_limits(|limits| limits.distinct_calls(|_| true));
         if !calls.is_empty() {
-            reason += "\nthe simulator refused these system calls, which it does not implement: ";
-            reason += &calls.join(", ");
+            reason += "\nthe cause may be a limit of the simulator:";
+            reason += &describe_calls(&calls);
         }
 
         self.abort(AbortCause::UnusableSystem, reason);

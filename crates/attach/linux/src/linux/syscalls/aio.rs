@@ -4,6 +4,7 @@
 
 use super::time::Unit;
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use crate::linux::constant_names;
 use crate::linux::descriptor::Object;
 use crate::linux::process::AioContext;
 use crate::linux::thread::{SyscallError, Thread, Wait};
@@ -168,10 +169,13 @@ impl Thread {
         let request = Request::decode(address, self.tracee.read(address)?);
         // Whether an operation would block differs between machines.
         if request.flags as i32 & libc::RWF_NOWAIT != 0 {
-            return Err(Errno::EOPNOTSUPP.into());
+            return self.refuse_with_fallback("io_submit(RWF_NOWAIT)", Errno::EOPNOTSUPP);
         }
         let Some(call) = request.equivalent_call() else {
-            return self.refuse("io_submit", Errno::EINVAL);
+            return self.refuse(
+                &self.name_with(constant_names::aio_command(request.opcode)),
+                Errno::EINVAL,
+            );
         };
         if !self.tracee.has_descriptor(request.fd as Fd) {
             return Err(Errno::EBADF.into());

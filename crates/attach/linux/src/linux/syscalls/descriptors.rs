@@ -14,6 +14,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use syscalls::Sysno;
 
+/// The last of the ioctls that concern routes and interfaces, which begin with `SIOCADDRT`.
+const LAST_NETWORK_IOCTL: u64 = 0x89ff;
+
 /// Returns the arguments of `socket` for a placeholder. All calls that create descriptors use the bits of `O_CLOEXEC`
 /// and `O_NONBLOCK` for their flags.
 fn placeholder_args(flags: i32) -> [u64; 3] {
@@ -159,9 +162,12 @@ impl Thread {
                 self.tracee.write(value, queued_bytes as u32)?;
             }
             (libc::SIOCGIFCONF, _) => self.list_interfaces(value)?,
-            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => {
+            (request, _) if interfaces::QUERIES.contains(&request) => {
                 let response = interfaces::query(self.machine.host.id(), request, self.tracee.read(value)?)?;
                 self.tracee.write(value, response)?;
+            }
+            (libc::SIOCADDRT..=LAST_NETWORK_IOCTL, object) if object.is_socket() => {
+                return self.refuse_network_ioctl(request);
             }
             _ => return Ok(Outcome::Passthrough),
         }

@@ -6,9 +6,10 @@ use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
 use crate::linux::sandbox::without_alias;
 use crate::linux::thread::{SyscallError, Thread, Wait};
-use crate::linux::{proc_files, socket_table};
+use crate::linux::{proc_files, remedies, socket_table};
 use nix::errno::Errno;
 use nix::libc;
+use schism_sim::host::unsupported_calls::CallTreatment;
 use schism_trace::EventKind;
 use std::fs::Metadata;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -87,6 +88,8 @@ impl Thread {
                 return self.open_copy(&contents, flags);
             }
             if !is_stable_proc_entry(entry) {
+                let name = self.name_with(format_args!("/proc/{entry}"));
+                self.note_routine_call(CallTreatment::RefusedWithFallback, &name, remedies::HIDDEN_PROC_FILE);
                 return Err(Errno::ENOENT.into());
             }
         }

@@ -346,7 +346,7 @@ impl Thread {
             }
             // Whether a page is cached differs between runs.
             _ if call.number == Sysno::preadv2 && flags & libc::RWF_NOWAIT != 0 => {
-                return Err(Errno::EOPNOTSUPP.into());
+                return self.refuse_with_fallback("preadv2(RWF_NOWAIT)", Errno::EOPNOTSUPP);
             }
             _ => return Ok(Outcome::Passthrough),
         };
@@ -357,7 +357,7 @@ impl Thread {
             return self.read_signals(&file, call, &transfer).await;
         }
         if transfer.has_flag(MSG_OOB) {
-            return self.refuse("MSG_OOB", Errno::EINVAL);
+            return self.refuse(&self.name_with("MSG_OOB"), Errno::EINVAL);
         }
         // Despite `IP_RECVERR`, the queue of errors is always empty, as on a network that drops ICMP messages.
         if transfer.has_flag(libc::MSG_ERRQUEUE) && matches!(file.object, Object::Tcp(_) | Object::Udp(_)) {
@@ -564,7 +564,7 @@ impl Thread {
             return SUCCESS;
         };
         if transfer.has_flag(MSG_OOB) {
-            return self.refuse("MSG_OOB", Errno::EOPNOTSUPP);
+            return self.refuse(&self.name_with("MSG_OOB"), Errno::EOPNOTSUPP);
         }
 
         let earlier_stack_traces = self.process.output.stack_traces.get();
@@ -636,7 +636,7 @@ impl Thread {
             }
             Object::Netlink(socket) => {
                 let Some(response) = interfaces::respond(self.machine.host.id(), bytes) else {
-                    return self.refuse("netlink", Errno::EOPNOTSUPP);
+                    return self.refuse_routing_request(bytes);
                 };
                 let kernel_port = 0;
                 socket.deliver(Message {

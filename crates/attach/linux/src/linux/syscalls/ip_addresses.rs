@@ -1,18 +1,17 @@
 //! The local addresses and the destinations that programs give to TCP and UDP sockets.
 
 use crate::linux::descriptor::{Descriptor, Object, OpenFile};
+use crate::linux::remedies::{IPV6_ADDRESS, MULTICAST};
 use crate::linux::socket_address::{self, to_ipv4};
-use crate::linux::socket_options::{FREE_BINDING, MULTICAST};
+use crate::linux::socket_options::FREE_BINDING;
 use crate::linux::thread::{SyscallError, Thread, unsupported};
 use crate::linux::udp::UdpSocket;
 use nix::errno::Errno;
 use nix::libc;
+use schism_sim::host::unsupported_calls::CallTreatment::RefusedWithFallback;
 use std::cell::RefCell;
 use std::mem::discriminant;
 use std::net::{Ipv4Addr, SocketAddr};
-
-/// The name in the list of refused calls.
-const IPV6_ADDRESS: &str = "IPv6 addresses other than [::] (use IPv4)";
 
 fn is_ipv6_only(file: &OpenFile) -> bool {
     file.is_enabled((libc::SOL_IPV6, libc::IPV6_V6ONLY))
@@ -31,18 +30,28 @@ fn shares_address(file: &OpenFile) -> bool {
 }
 
 impl Thread {
+    fn refuse_address<T>(&self, address: SocketAddr, remedy: &str, errno: Errno) -> Result<T, SyscallError> {
+        self.refuse_with_remedy(&self.name_with(address.ip()), remedy, errno)
+    }
+
+    /// Refuses an address with which a program usually only tests for IPv6.
+    fn refuse_probed_ipv6_address(&self, address: SocketAddr, errno: Errno) -> Result<(), SyscallError> {
+        self.note_routine_call(RefusedWithFallback, &self.name_with(address.ip()), IPV6_ADDRESS);
+        Err(errno.into())
+    }
+
     /// Parses the `sockaddr` to which `file` connects or sends, and returns its address on the simulated network.
     pub(super) fn parse_destination(&self, file: &OpenFile, name: &[u8]) -> Result<SocketAddr, SyscallError> {
         let requested = socket_address::parse(name, file.family.get())?;
         let ip = requested.ip().to_canonical();
         if ip.is_multicast() || ip == Ipv4Addr::BROADCAST {
-            return self.refuse(MULTICAST, Errno::ENETUNREACH);
+            return self.refuse_address(requested, MULTICAST, Errno::ENETUNREACH);
         }
 
         match to_ipv4(requested) {
             Some(_) if is_ipv6_only(file) || file.unreachable_address.get().is_some() => Err(Errno::ENETUNREACH.into()),
             Some(address) => Ok(address),
-            None => self.refuse(IPV6_ADDRESS, Errno::ENETUNREACH),
+            None => self.refuse_address(requested, IPV6_ADDRESS, Errno::ENETUNREACH),
         }
     }
 
@@ -55,7 +64,7 @@ impl Thread {
         // Resolvers connect a UDP socket to find out whether there is a route, so they expect this error.
         let requested = socket_address::parse(name, file.family.get())?;
         if requested.ip().to_canonical().is_ipv6() {
-            return Err(Errno::ENETUNREACH.into());
+            return self.refuse_probed_ipv6_address(requested, Errno::ENETUNREACH);
         }
 
         let peer = self.parse_destination(file, name)?;
@@ -66,7 +75,7 @@ impl Thread {
     pub(super) fn bind_ip(&self, file: &OpenFile, name: &[u8]) -> Result<(), SyscallError> {
         let requested = socket_address::parse(name, file.family.get())?;
         if requested.ip().to_canonical().is_multicast() {
-            return self.refuse(MULTICAST, Errno::EADDRNOTAVAIL);
+            return self.refuse_address(requested, MULTICAST, Errno::EADDRNOTAVAIL);
         }
 
         match to_ipv4(requested) {
@@ -80,8 +89,8 @@ impl Thread {
             },
             None if may_bind_freely(file) => self.bind_unreachable(file, requested),
             // Go and gRPC bind to `[::1]:0` to find out whether there is IPv6, so they expect this error.
-            None if requested.port() == 0 => Err(Errno::EADDRNOTAVAIL.into()),
-            None => self.refuse(IPV6_ADDRESS, Errno::EADDRNOTAVAIL),
+            None if requested.port() == 0 => self.refuse_probed_ipv6_address(requested, Errno::EADDRNOTAVAIL),
+            None => self.refuse_address(requested, IPV6_ADDRESS, Errno::EADDRNOTAVAIL),
         }
     }
 

@@ -18,6 +18,7 @@ mod sockets;
 mod splice;
 mod time;
 mod unix_sockets;
+mod unsupported_calls;
 mod watches;
 
 use super::image::{self, Instruction};
@@ -30,8 +31,6 @@ use crate::{ProcessError, output};
 use arguments::{Call, ClockId, Fd, Ptr, check_flags, decode, match_call, non_null, signal_mask};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
-use schism_sim::executor::process_table::RefusedCall;
-use schism_sim::host::SimStateAccess;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -180,7 +179,16 @@ impl Thread {
         match call {
             Some(call) if is_unscheduled(call) => {}
             Some(call) if self.is_lookup(call) => self.schedule_lookup().await,
-            _ => self.schedule_call().await,
+            _ => {
+                self.process.routine_calls.borrow_mut().count_call();
+                self.schedule_call().await
+            }
+        }
+        if let Some(call) = call.filter(|call| !is_unscheduled(*call)) {
+            self.process
+                .routine_calls
+                .borrow_mut()
+                .check_fallback(self.tracee, call.number);
         }
 
         let started_at = self.machine.host.now();
@@ -188,9 +196,13 @@ impl Thread {
             Some(call) => self.dispatch(call).await,
             None => {
                 let number = self.tracee.registers()?.orig_rax;
-                self.refuse(&format!("number {number}"), Errno::ENOSYS)
+                self.refuse(&format!("system call number {number}"), Errno::ENOSYS)
             }
         };
+
+        if let (Some(call), Ok(_)) = (call, &result) {
+            self.record_approximation(call);
+        }
 
         // Count the consecutive polls that return at once without an event.
         let is_empty_poll = call.is_some_and(|call| polling::POLLS.contains(&call.number))
@@ -261,36 +273,6 @@ impl Thread {
         let address = self.execute_call(call)?;
         self.machine.patch_cpuid(self.tracee, Some(address))?;
         Ok(Outcome::Return(address))
-    }
-
-    /// Fails a call that the simulator does not implement, and records this for the report.
-    fn refuse<T>(&self, name: &str, errno: Errno) -> Result<T, SyscallError> {
-        self.record_refusal(self.refused_call(name));
-        Err(errno.into())
-    }
-
-    /// Like [`Thread::refuse`], for a call that libraries replace with others.
-    fn refuse_with_fallback(&self, name: &str) -> SyscallResult {
-        self.record_refusal(RefusedCall {
-            has_fallback: true,
-            ..self.refused_call(name)
-        });
-        Err(Errno::ENOSYS.into())
-    }
-
-    fn refused_call(&self, name: &str) -> RefusedCall {
-        let host = &self.machine.host;
-        RefusedCall {
-            host: host.id(),
-            time: host.scenario_time(),
-            name: name.to_owned(),
-            has_fallback: false,
-        }
-    }
-
-    fn record_refusal(&self, call: RefusedCall) {
-        let sim_state = self.machine.host.sim_state();
-        sim_state.with_limits(|limits| limits.add_refused_call(call));
     }
 
     /// Handles the calls on descriptors, files and sockets, and passes the others on.
@@ -409,7 +391,7 @@ impl Thread {
 
             // Older kernels lack these calls, so libraries use others instead.
             clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()
-            | mbind() => self.refuse_with_fallback(call.number.name()),
+            | mbind() => self.refuse_with_fallback(call.number.name(), Errno::ENOSYS),
             _ => self.refuse(call.number.name(), Errno::ENOSYS),
         })
     }

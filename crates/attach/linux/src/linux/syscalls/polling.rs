@@ -3,6 +3,7 @@
 use super::time::Unit;
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, non_null, signal_mask};
 use crate::linux::clock::Deadline;
+use crate::linux::constant_names;
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::futex::Futex;
@@ -313,7 +314,10 @@ impl Thread {
                 let deadline = self.read_deadline(timeout, clock_id)?;
                 self.wait_on_futex(futex, value, deadline).await
             }
-            _ => self.refuse(&format!("futex operation {operation}"), Errno::ENOSYS),
+            _ => self.refuse(
+                &self.name_with(constant_names::futex_operation(operation)),
+                Errno::ENOSYS,
+            ),
         }
     }
 

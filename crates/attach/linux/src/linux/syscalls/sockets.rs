@@ -102,14 +102,7 @@ impl Thread {
                 return Err(Errno::EINVAL.into());
             }
             (libc::AF_INET | libc::AF_INET6, 0, _) => return Err(Errno::ESOCKTNOSUPPORT.into()),
-            // Programs expect this error from a kernel without a protocol such as MPTCP.
-            (libc::AF_INET | libc::AF_INET6, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
-            // Tools such as `ss` then read the tables in `/proc/net`.
-            (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG) => return Err(Errno::EPROTONOSUPPORT.into()),
-            (libc::AF_INET | libc::AF_INET6 | libc::AF_NETLINK, ..) => {
-                return self.refuse("socket", Errno::EPROTONOSUPPORT);
-            }
-            _ => return self.refuse("socket", Errno::EAFNOSUPPORT),
+            _ => return self.refuse_socket(family, flags & TYPE_MASK, protocol),
         })
     }
 
@@ -175,9 +168,8 @@ impl Thread {
             Object::Unix(_) => return Err(Errno::EOPNOTSUPP.into()),
             _ => return Err(Errno::ENOPROTOOPT.into()),
         }
-        // These options would merge or split datagrams. Programs probe for them.
         if level == libc::SOL_UDP {
-            return Err(Errno::ENOPROTOOPT.into());
+            return self.refuse_option(key);
         }
 
         let passed = self.tracee.read_slice::<u8>(address, length.min(MAX_OPTION_BYTES))?;
@@ -191,7 +183,7 @@ impl Thread {
         };
         let is_implemented = socket_options::set(&mut options, key, integers)?;
         if !is_implemented {
-            return self.refuse(&socket_options::feature_name(key), Errno::ENOPROTOOPT);
+            return self.refuse_option(key);
         }
 
         Self::apply_option(&file.object, key, integers, options);
@@ -232,7 +224,8 @@ impl Thread {
         let capacity = self.read_capacity(length)?;
 
         let mut bytes = match (key, &file.object) {
-            _ if level == libc::SOL_UDP || !socket_options::exists(key) => return Err(Errno::ENOPROTOOPT.into()),
+            _ if level == libc::SOL_UDP => return self.refuse_option(key),
+            _ if !socket_options::exists(key) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => self.peer_credentials(socket),
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
                 // Only the state is reported.

@@ -2,6 +2,7 @@
 
 use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call, non_null};
 use crate::linux::clock::{Deadline, Timer, is_wall_clock};
+use crate::linux::constant_names;
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
 use crate::linux::thread::{Thread, Wait, yield_now};
@@ -263,7 +264,7 @@ impl Thread {
         let measures_cpu_time =
             clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
         if measures_cpu_time {
-            return self.refuse("timer_create", Errno::EINVAL);
+            return self.refuse_cpu_timer(&constant_names::cpu_clock(clock_id));
         }
 
         let id = self
@@ -362,7 +363,9 @@ impl Thread {
         decode!(call, which: i32);
         match which {
             libc::ITIMER_REAL => {}
-            libc::ITIMER_VIRTUAL | libc::ITIMER_PROF => return self.refuse("setitimer for CPU time", Errno::EINVAL),
+            libc::ITIMER_VIRTUAL | libc::ITIMER_PROF => {
+                return self.refuse_cpu_timer(&constant_names::interval_timer(which));
+            }
             _ => return Err(Errno::EINVAL.into()),
         }
 
