@@ -60,6 +60,8 @@ pub(crate) struct Output {
     started_at: TrueTime,
     /// The number of stack traces so far.
     pub stack_traces: Cell<u64>,
+    /// The number of messages of Rust panics so far.
+    pub panics: Cell<u64>,
     /// Notified when the program prints the message of a Rust panic.
     pub panicked: Notify,
     /// The failures of descendants, each with its description.
@@ -75,6 +77,7 @@ impl Output {
             partial_line: RefCell::default(),
             started_at: host.now(),
             stack_traces: Cell::new(0),
+            panics: Cell::new(0),
             panicked: Notify::new(),
             failed_descendants: watch::Sender::default(),
         }
@@ -114,6 +117,7 @@ impl Output {
 
     fn handle_line(&self, line: &str) {
         if line.starts_with("thread '") && line.contains(" panicked at ") {
+            self.panics.update(|count| count + 1);
             self.panicked.notify_one();
         }
         if has_stack_trace(line) {

@@ -92,6 +92,13 @@ fn crash_soon_after_a_fallback_names_the_call_and_remains_a_violation() {
 }
 
 #[test]
+fn panic_that_does_not_end_the_process_names_the_call_before_it() {
+    let panic = r#"os.write(2, b"thread 'worker' panicked at store.rs:1:1:\n")"#;
+    let dir = write_store_with("", &format!("{STATX}; {panic}"));
+    assert_run(&dir, "exit", 1, "refused statx: ");
+}
+
+#[test]
 fn crash_of_a_program_without_a_fallback_has_no_verdict() {
     let dir = write_store_with("", &format!("{RAW_STATX}; os.abort()"));
     assert_run(&dir, "exit", exit::HARNESS, "the simulator refused statx: ");

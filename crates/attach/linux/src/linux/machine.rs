@@ -300,6 +300,13 @@ impl Machine {
         self.host.sim_state().with_limits(|limits| limits.add_call(record));
     }
 
+    /// Records the routine calls that may be why `process` has just failed.
+    pub(super) fn record_recent_routine_calls(&self, process: &Process) {
+        for call in process.routine_calls.borrow().recent() {
+            self.record_unsupported_call(call);
+        }
+    }
+
     /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
     /// the process, which its [`Child`](crate::Child) then does not learn.
     pub(super) fn end_process(&self, process: &Rc<Process>, wait_status: Option<i32>) {
@@ -314,9 +321,7 @@ impl Machine {
 
         let has_failed = wait_status.is_some_and(|status| status != 0);
         if has_failed {
-            for call in process.routine_calls.borrow().recent() {
-                self.record_unsupported_call(call);
-            }
+            self.record_recent_routine_calls(process);
         }
 
         process.release_resources();

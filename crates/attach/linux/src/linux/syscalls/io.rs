@@ -568,10 +568,18 @@ impl Thread {
         }
 
         let earlier_stack_traces = self.process.output.stack_traces.get();
+        let earlier_panics = self.process.output.panics.get();
         let sent = self.send_all(fd, &file, &mut transfer).await?;
-        let has_new_stack_trace = self.process.output.stack_traces.get() > earlier_stack_traces;
-        if has_new_stack_trace && matches!(file.object, Object::Output(_)) {
-            self.process.stack_trace_at.set(Some(self.machine.host.now()));
+
+        if matches!(file.object, Object::Output(_)) {
+            let has_new_stack_trace = self.process.output.stack_traces.get() > earlier_stack_traces;
+            if has_new_stack_trace {
+                self.process.stack_trace_at.set(Some(self.machine.host.now()));
+            }
+            // A thread or a task can fail without ending its process.
+            if has_new_stack_trace || self.process.output.panics.get() > earlier_panics {
+                self.machine.record_recent_routine_calls(&self.process);
+            }
         }
 
         self.finish_transfer(call, &transfer, sent)
