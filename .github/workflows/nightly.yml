@@ -11,7 +11,8 @@ jobs:
       fail-fast: false
       matrix:
         part: [lints, platforms, package, unlocked, seeds, examples, pages, languages, course, canaries, conformance,
-          stores, adapters, agreement, replays, servers, assertions, server, fuzz, environments, deploy, docs, exercise]
+          stores, adapters, agreement, replays, servers, assertions, rust_servers, server, fuzz, environments, deploy, docs,
+          exercise]
     runs-on: ubuntu-latest
     env:
       CHROMIUM: /usr/bin/google-chrome
