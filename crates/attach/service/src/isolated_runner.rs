@@ -4,6 +4,9 @@
 //! spawned. Code that calls `tokio::spawn`, as most libraries do, is therefore deterministic only in a new process. The
 //! test executable starts itself again with `--exact`, and the child writes its result to a file. Code that starts all
 //! tasks with `Host::spawn` can share a process, which is faster.
+//!
+//! The parent serves the child's data directories, and kills a child whose watchdog has stopped. On Linux, the kernel kills
+//! the child when the parent ends.
 
 use crate::attempt_report::{self, OperationLogs};
 use crate::duplicate_writes::find_duplicate_write;
@@ -28,6 +31,8 @@ use schism_trace::EventKind;
 use schism_trace::rng::seed_range::SEED_ENV_VAR;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -39,6 +44,8 @@ use std::sync::{Arc, Mutex};
 const CHILD_VAR: &str = "SCHISM_CHILD";
 /// The file extension of the reply to a request.
 const REPLY_EXTENSION: &str = "reply";
+/// The extension of the file to which the child's watchdog appends a byte at each poll.
+const HEARTBEAT_EXTENSION: &str = "heartbeat";
 
 /// Whether a node of this process has started an unmodified program.
 pub(crate) static RUNS_PROGRAMS: AtomicBool = AtomicBool::new(false);
@@ -118,6 +125,8 @@ struct IsolatedRequest {
     recording_file: Option<PathBuf>,
     /// The parent of the nodes' data directories, if the process may mount file systems.
     data_dirs: Option<PathBuf>,
+    /// The ID of the process that has made the request.
+    parent: u32,
 }
 
 /// A function that creates the system under test for one run.
@@ -161,9 +170,10 @@ impl IsolatedRunner {
             visibility,
             recording_file: recording_file.map(Path::to_owned),
             data_dirs,
+            parent: std::process::id(),
         };
         if self.settings.isolation == Isolation::Thread {
-            return self.run_on_thread(request);
+            return self.run_on_thread(request, || ());
         }
 
         match self.run_in_child(&request) {
@@ -187,12 +197,25 @@ impl IsolatedRunner {
             .and_then(|json| serde_json::from_slice(&json).ok());
         let request: IsolatedRequest = request.expect("the parent should have written a valid request");
 
+        #[cfg(target_os = "linux")]
+        schism_sim::disk::linux_namespaces::end_with_parent(request.parent);
+        if let Some(root) = &request.data_dirs {
+            data_dir::connect_to_parent(root).expect("the standard input should be replaceable");
+        }
+
         if request.visibility == Visibility::Output {
             output_attribution::enable_output_tags();
         }
         schism_interpose::reject_lookups(is_node_name);
 
-        let mut result = self.run_on_thread(request);
+        let heartbeats = File::create(path.with_extension(HEARTBEAT_EXTENSION));
+        let mut heartbeats = heartbeats.expect("the request directory should be writable");
+        let send_heartbeat = || {
+            // If the disk is full, the reply cannot be written either.
+            let _ = heartbeats.write_all(b".");
+        };
+
+        let mut result = self.run_on_thread(request, send_heartbeat);
         if let Some(name) = schism_interpose::rejected_lookup() {
             let message = format!(
                 "the service asked the operating system to resolve `{name}`, which exists only in the simulation; \
@@ -207,14 +230,18 @@ impl IsolatedRunner {
         true
     }
 
-    /// Executes a run on a new thread, which is abandoned if the run hangs.
-    fn run_on_thread(self: &Arc<Self>, request: IsolatedRequest) -> Result<TestRun, RunError> {
+    /// Executes a run on a new thread, which is abandoned if the run hangs. Calls `on_poll` whenever it checks for that.
+    fn run_on_thread(
+        self: &Arc<Self>,
+        request: IsolatedRequest,
+        mut on_poll: impl FnMut(),
+    ) -> Result<TestRun, RunError> {
         let IsolatedRequest {
             run,
             capture,
             visibility,
             recording_file,
-            data_dirs,
+            ..
         } = request;
         let spec = run.into_spec()?;
 
@@ -229,7 +256,6 @@ impl IsolatedRunner {
                 None
             };
             let _interpose_guard = schism_interpose::start_interposition(spec.seed);
-            data_dir::init_run(data_dirs);
             progress.install();
 
             let result = runner.execute(&spec, capture, visibility, recording_file.as_deref());
@@ -242,7 +268,11 @@ impl IsolatedRunner {
             .map_err(internal_error)?;
 
         let limit = watchdog::DEFAULT_LIMIT;
-        match watchdog::wait(&receiver, limit, &|| true, || watched_progress.current_step()) {
+        let current_step = || {
+            on_poll();
+            watched_progress.current_step()
+        };
+        match watchdog::wait(&receiver, limit, &|| true, current_step) {
             Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(watchdog::hang_error(limit, RUNS_PROGRAMS.load(Ordering::Relaxed))),
             Err(RecvTimeoutError::Disconnected) => {
@@ -340,8 +370,12 @@ impl IsolatedRunner {
         let path = self.write_request(request)?;
         let result = self.spawn_and_wait(request, &path);
 
-        for path in [path.with_extension(REPLY_EXTENSION), path] {
-            // The reply is missing if the child crashed.
+        for path in [
+            path.with_extension(REPLY_EXTENSION),
+            path.with_extension(HEARTBEAT_EXTENSION),
+            path,
+        ] {
+            // The child's files may be missing if it crashed.
             let _ = std::fs::remove_file(path);
         }
         result
@@ -367,17 +401,18 @@ impl IsolatedRunner {
     /// Returns the command that runs only this test, as the child that executes the request in the file at `path`.
     fn child_command(&self, request: &IsolatedRequest, path: &Path) -> Result<Command, RunError> {
         let program = std::env::current_exe().map_err(internal_error)?;
-        let mut command = if request.data_dirs.is_some() {
-            mount_namespace_command(&program)
+        let (mut command, stdin) = if request.data_dirs.is_some() {
+            let stdin = data_dir::serve_child().map_err(internal_error)?;
+            (mount_namespace_command(&program), stdin)
         } else {
-            Command::new(program)
+            (Command::new(program), Stdio::null())
         };
 
         command
             .arg(self.settings.libtest_name())
             .args(["--exact", "--nocapture", "--include-ignored"])
             .env(CHILD_VAR, path)
-            .stdin(Stdio::null());
+            .stdin(stdin);
         Ok(command)
     }
 
@@ -401,7 +436,10 @@ impl IsolatedRunner {
 
         // Once the reply exists, the child is no longer needed. The reply is itself a `Result`.
         let reply = path.with_extension(REPLY_EXTENSION);
-        let stdout = worker.wait(|| reply.exists());
+        let heartbeats = path.with_extension(HEARTBEAT_EXTENSION);
+        let count_heartbeats = || heartbeats.metadata().map_or(0, |file| file.len());
+        let waited = worker.wait(watchdog::DEFAULT_LIMIT, count_heartbeats, || reply.exists());
+        let stdout = worker.drain_stdout();
         let status = worker.kill().map_err(internal_error)?;
         let mut tail = worker.stderr_tail();
         if shows_output {
@@ -413,6 +451,7 @@ impl IsolatedRunner {
         match std::fs::read(reply) {
             Ok(json) => serde_json::from_slice(&json)
                 .map_err(|error| internal_error(format!("invalid reply from child process: {error}")))?,
+            Err(_) if waited.is_err() => Err(unresponsive_child_error()),
             Err(_) => Err(RunError::new(ErrorClass::Crashed, describe_early_exit(status, &tail))),
         }
     }
@@ -431,6 +470,15 @@ fn is_node_name(name: &str) -> bool {
 
 fn internal_error(error: impl ToString) -> RunError {
     RunError::new(ErrorClass::Internal, error)
+}
+
+/// Returns the error for a child whose watchdog has stopped. No loop or lock of the service can cause that.
+fn unresponsive_child_error() -> RunError {
+    let limit_s = watchdog::DEFAULT_LIMIT.as_secs();
+    internal_error(format!(
+        "the process of the run did not respond for {limit_s} s and was killed; check whether it was stopped by a signal or \
+         a debugger, or whether the machine is out of memory"
+    ))
 }
 
 /// Explains why a child process ended without a result, given its exit status and the end of its stderr.

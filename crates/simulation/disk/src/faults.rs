@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// The faults that are currently active on a disk.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskFaults {
     /// Whether reads, writes and syncs fail.
     pub fails: bool,
@@ -36,7 +36,7 @@ pub enum Damage {
 }
 
 /// The write or sync at which a disk loses power.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerLossPoint {
     /// A fault ID chosen by the caller.
     pub fault_id: u32,

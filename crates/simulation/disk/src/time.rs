@@ -1,5 +1,6 @@
 //! The clock of a disk.
 
+use serde::{Deserialize, Serialize};
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use std::time::Duration;
 ///
 /// The clock of a file system starts at the Unix epoch, and also stamps its files. A disk that writes nothing back on
 /// its own needs only the order, so it can use [`DiskTime::of_operation`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DiskTime(u64);
 
 impl DiskTime {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// Waits for something that the kernel or a thread does in the background.
 #[track_caller]
-fn assert_eventually(condition: impl Fn() -> bool) {
+pub(crate) fn assert_eventually(condition: impl Fn() -> bool) {
     for _ in 0..6000 {
         if condition() {
             return;
@@ -20,7 +20,7 @@ fn assert_eventually(condition: impl Fn() -> bool) {
     panic!("the condition did not hold within a minute");
 }
 
-fn entries(dir: &str) -> Vec<PathBuf> {
+pub(crate) fn entries(dir: &str) -> Vec<PathBuf> {
     std::fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().path())

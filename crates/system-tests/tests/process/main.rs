@@ -7,6 +7,7 @@ mod determinism;
 mod environment;
 mod faults;
 mod limits;
+mod mapped_files;
 mod paths;
 mod sequences;
 mod simulation;

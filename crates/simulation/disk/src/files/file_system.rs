@@ -4,6 +4,7 @@
 //! the module `sync_and_power_loss`.
 
 pub use super::sim_directory::{FileName, InodeId, SimDirectory};
+use super::sync_and_power_loss::PowerFailure;
 use crate::crash_model::{CrashModel, DurableHorizon};
 use crate::faults::{DiskFaults, DiskOperationCounter, IoOutcome};
 use crate::keyed_random::{keyed_random, scale_below};
@@ -48,12 +49,11 @@ pub struct SimFileSystem {
     reads: u64,
     pub(super) counts: DiskCounts,
     pub(super) is_off: bool,
-    /// See [`SimFileSystem::on_power_loss`].
-    pub(super) power_loss_listener: Box<dyn Fn() + Send>,
+    pub(super) power_failure: PowerFailure,
 }
 
 /// The numbers of syncs and failures of a file system.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskCounts {
     /// The syncs that have started.
     pub syncs: u64,
@@ -204,7 +204,7 @@ impl SimFileSystem {
             reads: 0,
             counts: DiskCounts::default(),
             is_off: false,
-            power_loss_listener: Box::new(|| {}),
+            power_failure: PowerFailure::default(),
         };
 
         let meta = FileAttributes {
@@ -278,7 +278,7 @@ impl SimFileSystem {
 
     /// Cuts the power during an operation, and returns the error of that operation.
     pub(super) fn power_off(&mut self) -> Errno {
-        (self.power_loss_listener)();
+        self.power_failure.set(true);
         self.is_off = true;
         Errno::EIO
     }

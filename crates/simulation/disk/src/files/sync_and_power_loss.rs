@@ -8,15 +8,18 @@ use crate::lost_data::LostData;
 use crate::sim_file::SimFile;
 use crate::time::DiskTime;
 use nix::errno::Errno;
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tiny_sort::stable::sort;
 
 /// The number of files and directory entries that the description of a power loss names.
 const MAX_DESCRIBED_LOSSES: usize = 10;
 
 /// The changes that a power loss discarded.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostChanges {
     /// The number of writes and other file changes that were lost completely or partially.
     pub writes: u64,
@@ -24,6 +27,21 @@ pub struct LostChanges {
     pub dir_entries: u64,
     /// A bounded number of phrases that name the losses, such as "`log` lost bytes 0..9".
     pub descriptions: Vec<String>,
+}
+
+/// A flag of a file system that can be read without access to it. See [`SimFileSystem::power_failure`].
+#[derive(Debug, Clone, Default)]
+pub struct PowerFailure(Arc<AtomicBool>);
+
+impl PowerFailure {
+    /// Returns `true` if the power has failed.
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set(&self, has_failed: bool) {
+        self.0.store(has_failed, Ordering::Relaxed);
+    }
 }
 
 /// The inode of each path, relative to the root.
@@ -271,11 +289,6 @@ impl SimFileSystem {
         }
     }
 
-    /// Returns `true` if the disk is powered off.
-    pub fn is_powered_off(&self) -> bool {
-        self.is_off
-    }
-
     /// Returns `true` if a power loss now would lose any change.
     pub fn is_dirty(&self) -> bool {
         let durable_up_to = self.durable_horizon();
@@ -290,11 +303,13 @@ impl SimFileSystem {
     /// Switches the power on or off without discarding data. All changes fail while the power is off.
     pub fn set_power(&mut self, is_on: bool) {
         self.is_off = !is_on;
+        self.power_failure.set(false);
     }
 
-    /// Sets a function that is called when the power fails during an operation, before that operation returns.
-    pub fn on_power_loss(&mut self, listener: impl Fn() + Send + 'static) {
-        self.power_loss_listener = Box::new(listener);
+    /// Returns the flag that is set when the power fails during an operation, before that operation returns. The next
+    /// [`SimFileSystem::lose_power`] or [`SimFileSystem::set_power`] clears it.
+    pub fn power_failure(&self) -> &PowerFailure {
+        &self.power_failure
     }
 
     /// Simulates a power loss and then restores the power, even if the power was already off. Only durable data
@@ -313,7 +328,7 @@ impl SimFileSystem {
 
         self.rebuild_link_counts();
         self.started_syncs.clear();
-        self.is_off = false;
+        self.set_power(true);
         self.counter.reset_write_position();
         self.journal_committed = self.now;
 

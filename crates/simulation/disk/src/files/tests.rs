@@ -463,7 +463,7 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
 
         // Power is lost during this write, the second operation: `create` and `sync_all` are not counted.
         assert_eq!(files.write(id, 0, &[1; 2 * SECTOR]), Err(Errno::EIO));
-        assert!(files.is_powered_off());
+        assert!(files.power_failure().is_set());
         assert_eq!(files.write(id, 0, b"late"), Err(Errno::EIO));
 
         files.lose_power(seed);

@@ -2,7 +2,8 @@
 #![cfg(target_os = "linux")]
 
 use schism_disk::crash_model::CrashModel;
-use schism_disk::files::mount::{DiskClient, MountedDisk};
+use schism_disk::files::mount::MountedDisk;
+use schism_disk::files::mount::disk_server::{DiskConnection, start_disk_server};
 use schism_disk::time::DiskTime;
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -50,14 +51,14 @@ fn across_power_loss(crash_model: CrashModel, before: &str, after: &str) -> Stri
         )
     };
 
-    let mut disk = MountedDisk::new(dir.path(), crash_model, CAPACITY_BYTES, DiskClient::current_thread()).unwrap();
-    disk.file_system().set_time(DiskTime::after_epoch(SINCE_EPOCH));
+    let connection = DiskConnection::new(start_disk_server().unwrap());
+    let mut disk = MountedDisk::for_current_thread(connection, dir.path(), crash_model, CAPACITY_BYTES).unwrap();
+    disk.set_time(DiskTime::after_epoch(SINCE_EPOCH));
     shell(before);
 
     disk.flush();
-    disk.unmount();
-    disk.file_system().lose_power(0);
-    disk.power_on().unwrap();
+    disk.lose_power(0);
+    disk.restart().unwrap();
 
     shell(after)
 }

@@ -11,7 +11,7 @@ use absent as here;
 use fuse_mount as here;
 
 pub(crate) use here::DataDir;
-pub use here::init_run;
+pub use here::{connect_to_parent, serve_child};
 
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 mod absent {
@@ -20,7 +20,9 @@ mod absent {
     use schism_disk::crash_model::CrashModel;
     use schism_trace::HostId;
     use schism_trace::time::TrueTime;
-    use std::path::PathBuf;
+    use std::io;
+    use std::path::Path;
+    use std::process::Stdio;
     use std::sync::Arc;
 
     /// A stub for builds without data directories.
@@ -62,6 +64,19 @@ mod absent {
         pub(crate) fn power_on(&self) {}
     }
 
+    /// Returns an empty standard input, because this build has no data directories.
+    ///
+    /// # Errors
+    /// Never fails.
+    pub fn serve_child() -> io::Result<Stdio> {
+        Ok(Stdio::null())
+    }
+
     /// Does nothing, because this build has no data directories.
-    pub fn init_run(_root: Option<PathBuf>) {}
+    ///
+    /// # Errors
+    /// Never fails.
+    pub fn connect_to_parent(_root: &Path) -> io::Result<()> {
+        Ok(())
+    }
 }

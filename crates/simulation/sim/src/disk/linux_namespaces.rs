@@ -39,6 +39,21 @@ pub fn mount_namespace_command(program: &Path) -> Command {
     command
 }
 
+/// Has the kernel kill this process when the thread that started it ends. Exits at once if the process of that thread,
+/// whose ID is `parent`, has already ended.
+///
+/// # Panics
+/// Panics if the kernel refuses the request.
+#[cfg(target_os = "linux")]
+pub fn end_with_parent(parent: u32) {
+    use rustix::process::{Signal, set_parent_process_death_signal};
+
+    set_parent_process_death_signal(Some(Signal::KILL)).expect("SIGKILL should be a valid signal");
+    if std::os::unix::process::parent_id() != parent {
+        std::process::exit(1);
+    }
+}
+
 /// Checks that [`mount_namespace_command`] works on this machine.
 ///
 /// # Errors

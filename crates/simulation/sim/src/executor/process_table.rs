@@ -14,7 +14,7 @@ use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
@@ -143,12 +143,16 @@ pub struct ProcessStateChange {
     pub torn: HostSet,
 }
 
+type PowerFailureProbe = Box<dyn Fn() -> bool + Send + Sync>;
+
 /// The state of all processes in a run.
 pub struct ProcessTable {
     context: Arc<RunContext>,
     gates: Vec<PauseGate>,
     /// For each host, see [`ProcessTable::is_halted`].
     halted: Vec<AtomicBool>,
+    /// For each host with a data directory, whether its power has failed in the current step.
+    power_failure_probes: Vec<OnceLock<PowerFailureProbe>>,
     /// The channel for election faults to the latest process of each node that supports them.
     pub(crate) election_faults: Mutex<LiteMap<HostId, mpsc::UnboundedSender<ElectionFault>>>,
     /// Whether a `stop` fault has asked each process to shut down.
@@ -175,6 +179,7 @@ impl ProcessTable {
             context,
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
+            power_failure_probes: (0..hosts).map(|_| OnceLock::new()).collect(),
             election_faults: Mutex::default(),
             stop_requests: Mutex::default(),
             task_order_rngs: (0..hosts)
@@ -202,7 +207,16 @@ impl ProcessTable {
     /// Its code may still be running, because a system call must return and destructors must run. That code has no
     /// effect: it cannot send, write or record anything, and its panics are ignored.
     pub fn is_halted(&self, host: HostId) -> bool {
-        self.halted[host.index()].load(Ordering::Relaxed)
+        let probe = self.power_failure_probes[host.index()].get();
+        self.halted[host.index()].load(Ordering::Relaxed) || probe.is_some_and(|has_failed| has_failed())
+    }
+
+    /// Makes `host` count as halted while `probe` returns `true`. The power can fail during a system call, whose server
+    /// may be in another process and so cannot call [`ProcessTable::set_halted`].
+    #[cfg(all(feature = "files", target_os = "linux"))]
+    pub(crate) fn watch_power(&self, host: HostId, probe: PowerFailureProbe) {
+        let is_first = self.power_failure_probes[host.index()].set(probe).is_ok();
+        assert!(is_first, "a host has one data directory");
     }
 
     /// Marks the process of `host` as ended, or as running when the next one starts.

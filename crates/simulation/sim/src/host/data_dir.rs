@@ -33,7 +33,7 @@ impl Host {
         self.inner
             .disk
             .data_dir
-            .with_files(|files| files.set_faults(Default::default()));
+            .with_disk(|disk| disk.set_faults(Default::default()));
         let result = install();
         self.inner.disk.data_dir.sync();
         result
@@ -44,7 +44,7 @@ impl Host {
         self.inner
             .disk
             .data_dir
-            .with_files(|files| files.sync_file_system().is_ok())
+            .with_disk(|disk| disk.sync_file_system())
             .unwrap_or(true)
     }
 
@@ -53,14 +53,12 @@ impl Host {
     pub fn start_syncs<T>(&self, start: impl FnOnce() -> T) -> (T, impl FnOnce()) {
         let data_dir = &self.inner.disk.data_dir;
 
-        data_dir.with_files(|files| files.defer_syncs(true));
+        data_dir.with_disk(|disk| disk.defer_syncs(true));
         let result = start();
-        let until = data_dir
-            .with_files(|files| files.defer_syncs(false))
-            .unwrap_or_default();
+        let until = data_dir.with_disk(|disk| disk.defer_syncs(false)).unwrap_or_default();
 
         let finish = move || {
-            data_dir.with_files(|files| files.finish_syncs(until));
+            data_dir.with_disk(|disk| disk.finish_syncs(until));
         };
         (result, finish)
     }

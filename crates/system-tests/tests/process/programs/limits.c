@@ -3,9 +3,20 @@
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 static void *idle(void *unused) { for (;;) usleep(10000); }
+
+// Sends a descriptor that is never received, so that the simulator holds a copy.
+static void leave_in_socket(int fd) {
+    int sockets[2];
+    socketpair(AF_UNIX, SOCK_STREAM, 0, sockets);
+    struct { struct cmsghdr header; int fd; } control = {{CMSG_LEN(sizeof fd), SOL_SOCKET, SCM_RIGHTS}, fd};
+    struct iovec data = {"x", 1};
+    struct msghdr message = {.msg_iov = &data, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
+    if (sendmsg(sockets[0], &message, 0) != 1) _exit(1);
+}
 
 int main(int count, char **args) {
     pthread_t thread;
@@ -14,6 +25,9 @@ int main(int count, char **args) {
     if (!strcmp(args[1], "count")) for (volatile long attempts = 0; attempts >= 0; attempts++) {}
     if (!strcmp(args[1], "stop")) raise(SIGTSTP);
     // Keep a file open, and tell the test that the program is running.
-    write(creat("file", 0600), "x", 1), write(1, "ready\n", 6);
+    int file = creat("file", 0600);
+    write(file, "x", 1);
+    leave_in_socket(file);
+    write(1, "ready\n", 6);
     for (;;) usleep(10000), kill(getpid(), 0);
 }

@@ -10,10 +10,34 @@ pub const DEFAULT_LIMIT: Duration = Duration::from_secs(120);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The time for which a run has made no progress.
+///
+/// It counts polls instead of measuring time, so that it does not mistake a suspended machine for a hang.
+#[derive(Default)]
+pub(crate) struct Stall {
+    last_progress: Option<u64>,
+    duration: Duration,
+}
+
+impl Stall {
+    /// Records a poll that follows a wait of `interval`. `progress` is as for [`wait`].
+    pub(crate) fn record(&mut self, progress: Option<u64>, interval: Duration) {
+        let has_stood_still = progress.is_some() && progress == self.last_progress;
+        if has_stood_still {
+            self.duration += interval;
+        } else {
+            self.duration = Duration::ZERO;
+        }
+        self.last_progress = progress;
+    }
+
+    pub(crate) fn duration(&self) -> Duration {
+        self.duration
+    }
+}
+
 /// Waits for the result of a run. `progress` returns a number that changes while the run advances, or `None` while it
 /// cannot hang.
-///
-/// This counts polls instead of measuring time, so that it does not mistake a suspended machine for a hang.
 ///
 /// # Errors
 /// Returns an error if that number has stayed the same for `limit`, if `is_needed` returns `false`, or if the sender
@@ -24,23 +48,14 @@ pub fn wait<T>(
     is_needed: &dyn Fn() -> bool,
     mut progress: impl FnMut() -> Option<u64>,
 ) -> Result<T, RecvTimeoutError> {
-    let mut last = progress();
-    let mut stalled = Duration::ZERO;
+    let mut stall = Stall::default();
+    stall.record(progress(), Duration::ZERO);
 
-    while stalled < limit && is_needed() {
+    while stall.duration() < limit && is_needed() {
         match receiver.recv_timeout(POLL_INTERVAL) {
-            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Timeout) => stall.record(progress(), POLL_INTERVAL),
             result => return result,
         }
-
-        let current = progress();
-        let has_stood_still = current.is_some() && current == last;
-        if has_stood_still {
-            stalled += POLL_INTERVAL;
-        } else {
-            stalled = Duration::ZERO;
-        }
-        last = current;
     }
     Err(RecvTimeoutError::Timeout)
 }

@@ -140,29 +140,47 @@ impl WorkerProcess {
         }
     }
 
-    /// Waits for the worker to exit and returns its stdout. The worker is killed a grace period after `is_done`
-    /// first returns `true`.
-    pub fn wait(&mut self, is_done: impl Fn() -> bool) -> String {
+    /// Waits for the worker to exit, and kills it if the number that `progress` returns stays the same for `timeout` of
+    /// wall-clock time. It is also killed a grace period after `is_done` first returns `true`.
+    ///
+    /// # Errors
+    /// Returns [`WorkerError::TimedOut`] if the worker has made no progress.
+    pub fn wait(
+        &mut self,
+        timeout: Duration,
+        progress: impl Fn() -> u64,
+        is_done: impl Fn() -> bool,
+    ) -> Result<(), WorkerError> {
         let started_at = Instant::now();
         let mut done_at: Option<Instant> = None;
+        let mut stall = watchdog::Stall::default();
 
+        let mut result = Ok(());
         while let Ok(None) = self.process.try_wait() {
             if done_at.is_some_and(|at| at.elapsed() >= EXIT_GRACE_PERIOD) {
                 break;
             }
 
             // Polling every millisecond would cost a tenth of a long run's CPU time.
-            std::thread::sleep((started_at.elapsed() / 32).clamp(Duration::from_millis(1), Duration::from_millis(50)));
+            let interval = (started_at.elapsed() / 32).clamp(Duration::from_millis(1), Duration::from_millis(50));
+            std::thread::sleep(interval);
             if done_at.is_none() && is_done() {
                 done_at = Some(Instant::now());
+            }
+
+            stall.record(Some(progress()), interval);
+            if stall.duration() >= timeout {
+                result = Err(WorkerError::TimedOut);
+                break;
             }
         }
 
         let _ = self.process.kill();
-        self.drain_stdout()
+        result
     }
 
-    fn drain_stdout(&self) -> String {
+    /// Returns the output that a worker has left in its pipe after [`WorkerProcess::wait`].
+    pub fn drain_stdout(&self) -> String {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         let mut output = String::new();
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
@@ -280,4 +298,44 @@ pub fn send_heartbeats() {
 /// Returns an error if the parent has closed the pipe.
 pub fn send_reply(message: &impl Serialize) -> io::Result<()> {
     write_line(io::stdout().lock(), message)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    const TIMEOUT: Duration = Duration::from_millis(20);
+
+    /// Starts a worker that exits when its input is closed.
+    fn start_worker() -> WorkerProcess {
+        WorkerProcess::spawn(Command::new("cat"), |_| ()).unwrap()
+    }
+
+    #[test]
+    fn worker_without_progress_is_killed() {
+        let mut worker = start_worker();
+        let result = worker.wait(TIMEOUT, || 0, || false);
+
+        assert!(matches!(result, Err(WorkerError::TimedOut)), "{result:?}");
+        assert_eq!(worker.process.wait().unwrap().code(), None);
+    }
+
+    #[test]
+    fn worker_with_progress_outlasts_the_timeout() {
+        let mut worker = start_worker();
+        let stdin = Cell::new(worker.process.stdin.take());
+        let polls = Cell::new(0);
+        let progress = || {
+            polls.update(|polls| polls + 1);
+            // Each poll takes at least a millisecond.
+            if u128::from(polls.get()) > 2 * TIMEOUT.as_millis() {
+                drop(stdin.take());
+            }
+            polls.get()
+        };
+
+        worker.wait(TIMEOUT, progress, || false).unwrap();
+        assert!(worker.process.wait().unwrap().success());
+    }
 }

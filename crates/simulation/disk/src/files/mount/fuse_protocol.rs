@@ -1,10 +1,7 @@
 //! The wire format of the FUSE protocol, version 7 (`include/uapi/linux/fuse.h`).
 //!
-//! This module cannot be replaced by the `fuser` crate, because a simulation's disk is served by the same process that
-//! uses the disk. As of version 0.21, `fuser`'s event loop logs every request through the global `log` logger, which
-//! belongs to the service under test. Suppose that the service writes debug logs to the simulated disk. The service
-//! then holds the logger's lock while it waits for the event loop, and the event loop waits for that lock, so the two
-//! deadlock.
+//! This module cannot be replaced by the `fuser` crate, because a disk is served by the process of a user's test. As of
+//! version 0.21, `fuser`'s event loop logs every request through the global `log` logger, which belongs to that user.
 
 use crate::files::file_system::{DirEntry, FileStat, InodeId};
 use crate::sparse_content::PAGE_SIZE;

@@ -12,157 +12,179 @@
 //! A simulation's operations are applied in order, because it runs one thread at a time, which blocks in each system
 //! call until the serving thread responds. The exception is unsynced writes to shared mappings, which the kernel writes
 //! back on its own after about 30 seconds of real time.
+//!
+//! A disk is never served by a process that can map its files. A process that dies writes its mappings back and waits for its pending
+//! requests, and nothing could end that wait if the server had died with it. The simulator therefore serves only the disks of
+//! traced processes. A simulation that uses a disk itself needs a [`disk_server`] in another process.
+//!
+//! * `fuse_protocol` and `fuse_server`: the requests of the kernel, and their effect on the file system.
+//! * `served_disk`: the thread that handles those requests.
+//! * `commands`: what the simulator can do to a disk.
+//! * [`disk_server`], `remote_disk` and `shared_state`: the two sides of a disk in another process, and the state between them.
 
+mod commands;
+pub mod disk_server;
 mod fuse_protocol;
 mod fuse_server;
-mod serve_simulation;
+mod remote_disk;
+mod served_disk;
+mod shared_state;
 
 use crate::crash_model::CrashModel;
-use crate::files::file_system::SimFileSystem;
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use rustix::fs::{statfs, syncfs};
-use rustix::thread::gettid;
+use crate::faults::DiskFaults;
+use crate::files::file_system::{DiskCounts, SimFileSystem};
+use crate::time::DiskTime;
+use disk_server::DiskConnection;
+use remote_disk::RemoteDisk;
+use served_disk::ServedDisk;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::JoinHandle;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The device from which FUSE requests are read.
-const FUSE_DEVICE: &str = "/dev/fuse";
-
-/// The kind of client that uses a mounted disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DiskClient {
-    /// A simulation on the thread with this ID. The simulation sets the time with [`SimFileSystem::set_time`], and
-    /// operations take no time. While the power is off, requests fail instead of blocking, because the simulated host's
-    /// destructors still have to run.
-    Thread(u32),
-    /// Like [`DiskClient::Thread`], but the simulation traces other processes. It mounts the disk in their namespace, and
-    /// passes the device to [`MountedDisk::serve_device`].
-    TracedProcesses,
-}
-
-impl DiskClient {
-    /// Returns the client for a simulation on the calling thread.
-    pub fn current_thread() -> DiskClient {
-        DiskClient::Thread(gettid().as_raw_nonzero().get() as u32)
-    }
-}
-
-/// A simulated disk that is mounted through FUSE while it has power.
+/// A simulated disk that is mounted through FUSE.
+///
+/// The simulation sets the time, and operations take no time. While the power is off, requests fail instead of blocking,
+/// because the simulated host's destructors still have to run.
+///
+/// Methods that return no error panic if the [`disk_server`] has ended.
 pub struct MountedDisk {
-    mount_point: PathBuf,
-    shared: Arc<SharedDiskState>,
-    /// The thread that serves the mount of a [`DiskClient::Thread`].
-    thread: Option<JoinHandle<()>>,
+    server: Server,
+    faults: DiskFaults,
+    /// Whether `faults` can cut the power during an operation.
+    may_lose_power: Arc<AtomicBool>,
 }
 
-/// The state shared between a disk and its serving threads.
-struct SharedDiskState {
-    files: Mutex<SimFileSystem>,
-    client: DiskClient,
-    other_thread: OnceLock<String>,
+/// The process that serves a disk.
+enum Server {
+    /// This process, for processes that it traces.
+    Local(Arc<Mutex<ServedDisk>>),
+    /// Another process, for this one.
+    Remote(RemoteDisk),
+}
+
+/// What the simulator needs to know about a disk after each step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskStatus {
+    /// The totals since the disk was created.
+    pub counts: DiskCounts,
+    /// See [`SimFileSystem::power_failure`].
+    pub has_power_failed: bool,
+    /// Whether [`MountedDisk::other_thread`] returns a name.
+    pub has_other_thread: bool,
 }
 
 impl MountedDisk {
-    /// Creates an empty disk with a capacity of `bytes` and mounts it at `mount_point`.
+    /// Creates an empty disk with a capacity of `bytes`, and mounts it at `mount_point` for the calling thread.
     ///
     /// # Errors
-    /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
-    pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
-        let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
-        let shared = Arc::new(SharedDiskState {
-            files,
-            client,
-            other_thread: OnceLock::new(),
-        });
-        let mut disk = MountedDisk {
-            mount_point: mount_point.to_owned(),
-            shared,
-            thread: None,
-        };
-        disk.power_on()?;
-        Ok(disk)
+    /// Returns an error if `/dev/fuse` cannot be opened, this process is not allowed to mount, or the server has ended.
+    pub fn for_current_thread(
+        connection: DiskConnection,
+        mount_point: &Path,
+        crash_model: CrashModel,
+        bytes: u64,
+    ) -> io::Result<MountedDisk> {
+        let mut disk = RemoteDisk::new(connection, mount_point, crash_model, bytes)?;
+        disk.mount()?;
+        Ok(MountedDisk::new(Server::Remote(disk)))
     }
 
-    /// Locks and returns the file system, for example to set faults or to sync everything.
-    pub fn file_system(&self) -> MutexGuard<'_, SimFileSystem> {
-        lock(&self.shared.files)
+    /// Creates an empty disk with a capacity of `bytes`. The simulator mounts it in the namespace of the processes that it
+    /// traces, and passes the device to [`MountedDisk::serve_device`].
+    pub fn for_traced_processes(crash_model: CrashModel, bytes: u64) -> MountedDisk {
+        let disk = ServedDisk::new(SimFileSystem::new(crash_model, bytes), None);
+        MountedDisk::new(Server::Local(Arc::new(Mutex::new(disk))))
     }
 
-    /// Returns the name of the first thread, other than the simulation's, that has used the disk.
-    pub fn other_thread(&self) -> Option<&String> {
-        self.shared.other_thread.get()
-    }
-
-    /// Mounts the disk if it is not mounted.
-    ///
-    /// # Errors
-    /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
-    pub fn power_on(&mut self) -> io::Result<()> {
-        if self.thread.is_none()
-            && let DiskClient::Thread(thread_id) = self.shared.client
-        {
-            self.thread = Some(serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?);
+    fn new(server: Server) -> MountedDisk {
+        MountedDisk {
+            server,
+            faults: DiskFaults::default(),
+            may_lose_power: Arc::default(),
         }
+    }
+
+    /// Returns `true` if the disk comes from [`MountedDisk::for_traced_processes`].
+    pub fn is_for_traced_processes(&self) -> bool {
+        matches!(self.server, Server::Local(_))
+    }
+
+    /// Serves the requests of a mount of traced processes, until that mount is removed.
+    ///
+    /// # Errors
+    /// Returns an error if the server cannot be started, or has ended.
+    pub fn serve_device(&self, device: File) -> io::Result<()> {
+        match &self.server {
+            Server::Local(disk) => served_disk::serve_in_tracer(disk.clone(), device),
+            Server::Remote(disk) => disk.serve(device, None),
+        }
+    }
+
+    /// Sets the time of the next operation.
+    pub fn set_time(&mut self, now: DiskTime) {
+        match &mut self.server {
+            Server::Local(disk) => lock(disk).files.set_time(now),
+            Server::Remote(disk) => disk.set_time(now),
+        }
+    }
+
+    /// Replaces the active faults.
+    pub fn set_faults(&mut self, faults: DiskFaults) {
+        // This is called at every step, and a command may have to wake the server.
+        if faults != self.faults {
+            self.replace_faults(faults.clone());
+            self.may_lose_power
+                .store(faults.power_loss_at.is_some(), Ordering::Relaxed);
+            self.faults = faults;
+        }
+    }
+
+    /// Returns the status after the last operation.
+    pub fn status(&self) -> DiskStatus {
+        match &self.server {
+            Server::Local(disk) => lock(disk).status(),
+            Server::Remote(disk) => disk.shared.load_status(),
+        }
+    }
+
+    /// Returns a function that reads [`DiskStatus::has_power_failed`]. It takes no lock, so a panic hook may call it.
+    pub fn power_failure_probe(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        match &self.server {
+            Server::Local(disk) => {
+                let failure = lock(disk).files.power_failure().clone();
+                Box::new(move || failure.is_set())
+            }
+            Server::Remote(disk) => {
+                let shared = disk.shared.clone();
+                let may_lose_power = self.may_lose_power.clone();
+                // The first condition saves a system call.
+                Box::new(move || may_lose_power.load(Ordering::Relaxed) && shared.load_status().has_power_failed)
+            }
+        }
+    }
+
+    /// Flushes writes to shared memory mappings of the calling thread's mount into the files.
+    pub fn flush(&self) {
+        if let Server::Remote(disk) = &self.server {
+            disk.flush();
+        }
+    }
+
+    /// Switches the power on, and replaces the calling thread's mount, even if it is in use. Handles to the old mount
+    /// then fail, and the kernel has no cached state.
+    ///
+    /// # Errors
+    /// Returns the errors of [`MountedDisk::for_current_thread`].
+    pub fn restart(&mut self) -> io::Result<()> {
+        if let Server::Remote(disk) = &mut self.server {
+            disk.unmount();
+            disk.mount()?;
+        }
+        self.set_power(true);
         Ok(())
     }
-
-    /// Serves the requests of a mount for [`DiskClient::TracedProcesses`], until that mount is removed.
-    pub fn serve_device(&self, device: File) {
-        serve_simulation::serve_device(&self.shared, device);
-    }
-
-    /// Returns the kind of client that uses the disk.
-    pub fn client(&self) -> DiskClient {
-        self.shared.client
-    }
-
-    /// Flushes writes to shared memory mappings into the files, even if the writing processes have exited.
-    pub fn flush(&self) {
-        // The kernel sends requests in order, so all writes have been sent once `statfs` returns.
-        let _ = File::open(&self.mount_point)
-            .and_then(|dir| Ok(syncfs(&dir)?))
-            .and_then(|()| Ok(statfs(&self.mount_point)?));
-    }
-
-    /// Unmounts the disk, even if it is in use, and keeps all written data. [`MountedDisk::power_on`] mounts the disk
-    /// again.
-    pub fn unmount(&mut self) {
-        if let Some(thread) = self.thread.take() {
-            // This fails only if the disk was already unmounted.
-            let _ = umount2(&self.mount_point, MntFlags::MNT_FORCE | MntFlags::MNT_DETACH);
-            // A thread that panicked has already printed its message.
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Drop for MountedDisk {
-    fn drop(&mut self) {
-        self.unmount();
-    }
-}
-
-/// Mounts a FUSE file system at `dir` and returns the device from which to read requests.
-fn mount_fuse(dir: &Path) -> io::Result<File> {
-    let with_context = |context: &str, error: io::Error| io::Error::new(error.kind(), format!("{context}: {error}"));
-    let device = File::options()
-        .read(true)
-        .write(true)
-        .open(FUSE_DEVICE)
-        .map_err(|error| with_context(FUSE_DEVICE, error))?;
-
-    let options = format!(
-        "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other",
-        device.as_raw_fd()
-    );
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOATIME;
-    mount(Some("schism"), dir, Some("fuse.schism"), flags, Some(options.as_str()))
-        .map_err(|error| with_context("cannot mount a file system", error.into()))?;
-    Ok(device)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,7 +1,7 @@
 //! A data directory backed by an in-memory file system (`schism_disk::files`) that is mounted only for the current process.
 //!
-//! Each system call blocks the node's thread until the file system's server thread responds, so operations happen in
-//! the order in which the node issues them. The server thread is unaware of the simulation. Before each step of the
+//! Each system call blocks the node's thread until the file system's server responds, so operations happen in the order
+//! in which the node issues them. The server is in the parent process, and is unaware of the simulation. Before each step of the
 //! node, the simulator passes it the time and the active faults. After the step, the simulator queries it for disk
 //! activity.
 //!
@@ -18,14 +18,17 @@ use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
 use schism_disk::faults::Damage;
 use schism_disk::faults::DiskFaults;
-use schism_disk::files::file_system::{DiskCounts, SimFileSystem};
-use schism_disk::files::mount::{DiskClient, MountedDisk};
+use schism_disk::files::file_system::DiskCounts;
+use schism_disk::files::mount::MountedDisk;
+use schism_disk::files::mount::disk_server::{DiskConnection, start_disk_server};
 use schism_disk::time::DiskTime;
 use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId, rng};
-use std::cell::RefCell;
 use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// The capacity of a node's file system.
@@ -34,14 +37,41 @@ const CAPACITY_BYTES: u64 = 4 << 30;
 /// Separates the hash that decides what a power loss keeps from others with the same seed. The bytes spell `file`.
 const POWER_LOSS_SALT: u64 = 0x6669_6c65;
 
-thread_local! {
-    /// The directory under which this thread's run mounts data directories, or `None` if they are disabled.
-    static MOUNT_ROOT: RefCell<Option<PathBuf>> = RefCell::default();
+/// Where this process mounts data directories, and their server.
+struct MountRoot {
+    path: PathBuf,
+    connection: DiskConnection,
 }
 
-/// Initializes a run on this thread. The data directories are mounted under `root`, or are unavailable if it is `None`.
-pub fn init_run(root: Option<PathBuf>) {
-    MOUNT_ROOT.set(root);
+static MOUNT_ROOT: OnceLock<MountRoot> = OnceLock::new();
+
+/// Starts to serve the data directories of a child process, and returns the standard input for that process. It must call
+/// [`connect_to_parent`].
+///
+/// # Errors
+/// Returns an error if a socket or a thread cannot be created.
+pub fn serve_child() -> io::Result<Stdio> {
+    Ok(start_disk_server()?.into())
+}
+
+/// Makes data directories available in this process, under `root`. Its standard input must come from [`serve_child`], and
+/// is empty afterwards.
+///
+/// # Errors
+/// Returns an error if the standard input cannot be replaced.
+///
+/// # Panics
+/// Panics if it is called twice.
+pub fn connect_to_parent(root: &Path) -> io::Result<()> {
+    let socket = io::stdin().as_fd().try_clone_to_owned()?;
+    rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
+
+    let root = MountRoot {
+        path: root.to_owned(),
+        connection: DiskConnection::new(socket),
+    };
+    assert!(MOUNT_ROOT.set(root).is_ok(), "a process has one parent");
+    Ok(())
 }
 
 /// The data directory of a host, which outlives the host's processes.
@@ -65,7 +95,7 @@ struct Mount {
 
 impl Mount {
     fn is_external(&self) -> bool {
-        self.disk.client() == DiskClient::TracedProcesses
+        self.disk.is_for_traced_processes()
     }
 }
 
@@ -104,34 +134,27 @@ impl DataDir {
     }
 
     /// Passes the current time and the active faults to the file system.
-    fn update_file_system(&self, disk: &MountedDisk, now: TrueTime) {
-        let mut files = disk.file_system();
-        files.set_time(DiskTime::after_epoch(self.context.start_date() + now.since_start()));
-        files.set_faults(self.faults());
+    fn update_file_system(&self, disk: &mut MountedDisk, now: TrueTime) {
+        disk.set_time(DiskTime::after_epoch(self.context.start_date() + now.since_start()));
+        disk.set_faults(self.faults());
     }
 
-    fn mount(&self, root: &Path) -> std::io::Result<PathBuf> {
-        let path = root.join(self.context.host_name(self.host));
+    fn mount(&self, root: &MountRoot) -> io::Result<PathBuf> {
+        let path = root.path.join(self.context.host_name(self.host));
         std::fs::create_dir_all(&path)?;
 
-        let disk = schism_interpose::without_interposition(|| {
-            MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
-        })?;
+        let disk = MountedDisk::for_current_thread(root.connection.clone(), &path, self.crash_model, CAPACITY_BYTES)?;
         self.attach(disk);
         Ok(path)
     }
 
-    fn attach(&self, disk: MountedDisk) {
-        self.update_file_system(&disk, self.context.recorder().now());
-
-        let processes = self.processes.clone();
-        let host = self.host;
-        disk.file_system()
-            .on_power_loss(move || processes.set_halted(host, true));
+    fn attach(&self, mut disk: MountedDisk) {
+        self.update_file_system(&mut disk, self.context.recorder().now());
+        self.processes.watch_power(self.host, disk.power_failure_probe());
 
         // Code of a process that has ended may be the first to use the directory.
-        let is_detached = self.processes.is_halted(host);
-        disk.file_system().set_power(!is_detached);
+        let is_detached = self.processes.is_halted(self.host);
+        disk.set_power(!is_detached);
 
         *lock(&self.mount) = Some(Mount {
             disk,
@@ -146,12 +169,17 @@ impl DataDir {
             return path;
         }
 
-        let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
+        let Some(root) = MOUNT_ROOT.get() else {
             let reason = "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
             self.abort_and_panic(AbortCause::NoMountNamespace, reason.into());
         };
 
-        match self.mount(&root) {
+        if lock(&self.mount).is_some() {
+            let reason = "a program already uses the data directory: call host.data_dir() before starting the program";
+            self.abort_and_panic(AbortCause::SimulatorLimit, reason.into());
+        }
+
+        match self.mount(root) {
             Ok(path) => self.path.get_or_init(|| path),
             Err(error) => self.abort_and_panic(AbortCause::MissingRequirement, MountError::Io(error).to_string()),
         }
@@ -165,39 +193,37 @@ impl DataDir {
     /// Serves the directory to external programs through a FUSE device.
     pub(crate) fn serve(&self, device: File) {
         if lock(&self.mount).is_none() {
-            let disk = MountedDisk::new(
-                Path::new(""),
-                self.crash_model,
-                CAPACITY_BYTES,
-                DiskClient::TracedProcesses,
-            );
-            self.attach(disk.expect("creating a disk should not fail unless it is mounted"));
+            self.attach(MountedDisk::for_traced_processes(self.crash_model, CAPACITY_BYTES));
         }
 
-        if let Some(mount) = &*lock(&self.mount) {
-            schism_interpose::without_interposition(|| mount.disk.serve_device(device));
+        let served = self.with_disk(|disk| schism_interpose::without_interposition(|| disk.serve_device(device)));
+        if let Some(Err(error)) = served {
+            self.abort_on_mount_error(error);
         }
     }
 
-    /// Calls `f` with the file system, unless the directory has never been used.
-    pub(crate) fn with_files<T>(&self, f: impl FnOnce(&mut SimFileSystem) -> T) -> Option<T> {
-        lock(&self.mount).as_ref().map(|mount| f(&mut mount.disk.file_system()))
+    fn abort_on_mount_error(&self, error: io::Error) {
+        self.context
+            .abort(AbortCause::MissingRequirement, MountError::Io(error).to_string());
+    }
+
+    /// Calls `f` with the disk, unless the directory has never been used.
+    pub(crate) fn with_disk<T>(&self, f: impl FnOnce(&mut MountedDisk) -> T) -> Option<T> {
+        lock(&self.mount).as_mut().map(|mount| f(&mut mount.disk))
     }
 
     /// Makes everything in the directory durable, including the shared mappings of this process.
     pub(crate) fn sync(&self) {
         let Some(mount) = &*lock(&self.mount) else { return };
-        if !mount.is_external() && !mount.is_detached {
+        if !mount.is_detached {
             mount.disk.flush();
         }
-        mount.disk.file_system().sync_all();
+        mount.disk.sync_all();
     }
 
     /// Prepares the file system for a step of its host.
     pub(crate) fn begin_step(&self, now: TrueTime) {
-        if let Some(mount) = &*lock(&self.mount) {
-            self.update_file_system(&mount.disk, now);
-        }
+        self.with_disk(|disk| self.update_file_system(disk, now));
     }
 
     /// Records the disk activity of the last step and returns the number of its syncs. If power was lost
@@ -208,12 +234,15 @@ impl DataDir {
             return (0, None);
         };
 
-        self.abort_if_used_by_other_thread(mount);
+        let status = mount.disk.status();
+        if status.has_other_thread {
+            self.abort_if_used_by_other_thread(mount);
+        }
         if mount.is_detached {
             return (0, None);
         }
 
-        let counts = mount.disk.file_system().counts();
+        let counts = status.counts;
         // `schism_linux` simulates the syncs of external programs.
         let syncs = if mount.is_external() {
             0
@@ -233,8 +262,7 @@ impl DataDir {
             self.context.report_disk_failure(self.host);
         }
 
-        let files = mount.disk.file_system();
-        let power_loss = if files.is_powered_off() {
+        let power_loss = if status.has_power_failed {
             self.faults().power_loss_at
         } else {
             None
@@ -258,7 +286,7 @@ impl DataDir {
 
     /// Returns whether a power loss would discard any change.
     pub(crate) fn is_dirty(&self) -> bool {
-        self.with_files(|files| files.is_dirty()) == Some(true)
+        self.with_disk(|disk| disk.is_dirty()) == Some(true)
     }
 
     /// Simulates a power loss and returns the number of discarded changes.
@@ -268,16 +296,15 @@ impl DataDir {
         mount.is_detached = true;
 
         let now = self.context.recorder().now();
-        self.update_file_system(&mount.disk, now);
-        let mut files = mount.disk.file_system();
-        files.set_faults(DiskFaults { torn, ..self.faults() });
+        self.update_file_system(&mut mount.disk, now);
+        mount.disk.set_faults(DiskFaults { torn, ..self.faults() });
 
         let seed = rng::hash(
             self.context.seed(),
             &[POWER_LOSS_SALT, u64::from(self.host.0), now.as_nanos()],
         );
-        let lost = files.lose_power(seed);
-        files.set_power(false);
+        let lost = mount.disk.lose_power(seed);
+        mount.disk.set_power(false);
 
         for description in lost.descriptions {
             self.context.report_lost_data(self.host, description);
@@ -292,14 +319,14 @@ impl DataDir {
             // A killed process runs no destructors, and the kernel still writes back its shared mappings.
             if !mount.is_external() {
                 mount.disk.flush();
-                mount.disk.file_system().set_power(false);
+                mount.disk.set_power(false);
             }
         }
     }
 
     /// Damages a file of a detached directory. Returns `false` if none matches `pattern`.
     pub(crate) fn damage(&self, pattern: &str, random: u64, damage: Damage) -> bool {
-        self.with_files(|files| files.damage_file(pattern, random, damage)) == Some(true)
+        self.with_disk(|disk| disk.damage_file(pattern.into(), random, damage)) == Some(true)
     }
 
     /// Calls `visit` with the path and the contents of each file. Returns `false` if the directory has never been used.
@@ -307,7 +334,7 @@ impl DataDir {
         let mount = lock(&self.mount);
         let Some(mount) = &*mount else { return false };
 
-        for (path, contents) in mount.disk.file_system().export() {
+        for (path, contents) in mount.disk.export() {
             visit(&path, &contents);
         }
         true
@@ -315,7 +342,7 @@ impl DataDir {
 
     /// Erases a detached directory.
     pub(crate) fn wipe(&self) {
-        self.with_files(SimFileSystem::wipe);
+        self.with_disk(|disk| disk.wipe());
     }
 
     /// Remounts the directory for a new process.
@@ -326,12 +353,9 @@ impl DataDir {
         };
 
         mount.is_detached = false;
-        mount.disk.unmount();
-        mount.disk.file_system().set_power(true);
-        if let Err(error) = schism_interpose::without_interposition(|| mount.disk.power_on()) {
-            self.context
-                .abort(AbortCause::MissingRequirement, MountError::Io(error).to_string());
+        if let Err(error) = mount.disk.restart() {
+            self.abort_on_mount_error(error);
         }
-        mount.last_counts = mount.disk.file_system().counts();
+        mount.last_counts = mount.disk.status().counts;
     }
 }
