@@ -6,7 +6,6 @@ use schism_report::TerminalStyle;
 use schism_report::text_table::{Column, format_rows};
 use schism_run::CompletedRun;
 use schism_run::clients::attempt_log::AttemptRecord;
-use schism_run::systems::client_protocol::ClientReply;
 use schism_trace::kv::Key;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
@@ -47,12 +46,6 @@ impl OperationLog {
             attempts: Vec::new(),
         }
     }
-
-    /// Returns `true` if more than one attempt may have taken effect.
-    fn may_be_duplicated(&self) -> bool {
-        let unrefused = self.attempts.iter().filter(|attempt| !attempt.is_refused);
-        unrefused.count() > 1
-    }
 }
 
 impl AttemptText {
@@ -67,10 +60,7 @@ impl AttemptText {
             node: node.to_owned(),
             start: attempt.start,
             response,
-            is_refused: matches!(
-                attempt.reply,
-                Some((ClientReply::Refused { .. } | ClientReply::Failed, _))
-            ),
+            is_refused: attempt.is_refused(),
         }
     }
 
@@ -132,61 +122,20 @@ fn format_attempts(operation: &Operation, attempts: &[AttemptText]) -> Option<St
     ))
 }
 
-/// Returns one line for each of the `implicated` operations that was retried. If `duplicate` is set, the first line
-/// says that this write was applied twice.
-pub(crate) fn format_retries(
-    history: &History,
-    logs: &OperationLogs,
-    implicated: &[u32],
-    duplicate: Option<u32>,
-) -> Vec<String> {
+/// Returns one line for each of the `implicated` operations that was retried.
+pub(crate) fn format_retries(history: &History, logs: &OperationLogs, implicated: &[u32]) -> Vec<String> {
     let describe = |id: u32| {
         let operation = history.operations.iter().find(|operation| operation.id == id)?;
         let log = logs.get(&id)?;
         format_attempts(operation, &log.attempts)
     };
-
-    let mut lines = Vec::new();
-    if let Some(id) = duplicate
-        && let Some(line) = describe(id)
-    {
-        let request = abbreviate(&logs[&id].request);
-        lines.push(format!(
-            "the history is explained if this retried write was applied twice: {request}, {line}"
-        ));
-    }
-
-    let others = implicated.iter().copied().filter(|id| duplicate != Some(*id));
-    lines.extend(others.filter_map(describe));
-    lines
+    implicated.iter().copied().filter_map(describe).collect()
 }
 
 /// Returns the key of the first `implicated` operation that was attempted.
 fn implicated_key(attempts: &OperationLogs, implicated: &[u32]) -> Option<Key> {
     let log = implicated.iter().find_map(|id| attempts.get(id))?;
     Some(log.key)
-}
-
-/// Returns the operations on the key of the `implicated` ones, and those of its writes that more than one attempt may
-/// have applied.
-pub(crate) fn retried_writes(
-    history: &History,
-    attempts: &OperationLogs,
-    implicated: &[u32],
-) -> (History, Vec<Operation>) {
-    let key = implicated_key(attempts, implicated);
-    let mut on_key = history.clone();
-    on_key
-        .operations
-        .retain(|operation| attempts.get(&operation.id).is_some_and(|log| Some(log.key) == key));
-
-    let retried = on_key
-        .operations
-        .iter()
-        .filter(|operation| operation.is_update() && attempts[&operation.id].may_be_duplicated())
-        .cloned()
-        .collect();
-    (on_key, retried)
 }
 
 const MAX_ROWS: usize = 6;

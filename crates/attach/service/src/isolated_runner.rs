@@ -8,17 +8,14 @@
 //! The parent serves the child's data directories, and kills a child whose watchdog has stopped. On Linux, the kernel kills
 //! the child when the parent ends.
 
-use crate::attempt_report::{self, OperationLogs};
-use crate::duplicate_writes::find_duplicate_write;
+use crate::attempt_report;
 use crate::service_adapter::TestInstance;
 use crate::site_coverage::SiteCoverage;
 use crate::test_settings::{HTML_VAR, Isolation, TestSettings};
 use crate::{failure_report, node_logs, repro_command};
-use schism_checks::workload::HistoryInput;
-use schism_checks::{CheckName, OperationNames, SearchBudget};
 use schism_report::atomic_file::write_atomic;
 use schism_report::html::render_html_report;
-use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
+use schism_run::{CompletedRun, ErrorClass, RunError, RunOptions, execute_target};
 use schism_scenario::{RunSettings, RunSpec};
 use schism_search::runner::{Capture, RunRequest, RunSummary, watchdog};
 use schism_search::worker::worker_process::WorkerProcess;
@@ -77,29 +74,28 @@ pub(crate) struct RunDetails {
     pub html_report: Option<PathBuf>,
 }
 
-/// Returns the ID of a retried write that explains the run's first linearizability violation if it was applied twice.
-fn explain_by_duplicate(
-    run: &CompletedRun,
-    attempts: &OperationLogs,
-    target: &RunTarget,
-    budget: SearchBudget,
-) -> Result<Option<u32>, RunError> {
-    let violation = run
-        .outcome
-        .violations
-        .iter()
-        .find(|violation| violation.check == CheckName::Linearizability);
-    let Some(violation) = violation else { return Ok(None) };
-
-    let (history, retried) = attempt_report::retried_writes(&run.history, attempts, &violation.certificate.operations);
-    let input = HistoryInput {
-        history: &history,
-        final_reads: &run.final_reads,
-        trace: &run.trace,
-        names: OperationNames::PutGet,
-        budget,
+/// Returns the coverage of a run and, unless `visibility` hides them, the details of its first violation.
+fn describe_run(run: &CompletedRun, visibility: Visibility) -> RunDetails {
+    let sites = SiteCoverage::take(&run.outcome);
+    let certificate = match run.outcome.violations.first() {
+        Some(violation) if visibility != Visibility::Hidden => &violation.certificate,
+        _ => {
+            return RunDetails {
+                sites,
+                ..RunDetails::default()
+            };
+        }
     };
-    find_duplicate_write(target.cluster.workload(), &input, &retried)
+
+    let logs = attempt_report::describe_operations(run);
+    let until = certificate.at.unwrap_or(ScenarioTime::NEVER);
+
+    RunDetails {
+        sites,
+        table: attempt_report::format_table(&run.history, &logs, &certificate.operations, until),
+        attempts: attempt_report::format_retries(&run.history, &logs, &certificate.operations),
+        html_report: None,
+    }
 }
 
 /// The extent to which the user will see a run. Each level includes the earlier ones.
@@ -292,15 +288,14 @@ impl IsolatedRunner {
         options.budget = self.settings.budget;
         let simulate = || {
             let TestInstance { target, driver, .. } = (self.factory)(&spec.settings)?;
-            let run = match driver {
+            match driver {
                 Some(driver) => driver(spec, &target, &options),
                 None => execute_target(spec, &target, &options),
-            };
-            run.map(|run| (run, target))
+            }
         };
 
         // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
-        let (run, target) = match panic_capture::catch_panic(simulate) {
+        let run = match panic_capture::catch_panic(simulate) {
             Ok(result) => result?,
             Err(panic) => {
                 return Err(RunError::new(
@@ -310,7 +305,7 @@ impl IsolatedRunner {
             }
         };
 
-        let mut details = self.describe(&run, &target, visibility)?;
+        let mut details = describe_run(&run, visibility);
         if visibility >= Visibility::Page && is_html_requested() && !run.outcome.violations.is_empty() {
             details.html_report = self.write_html_report(&run, recording_file);
         }
@@ -322,31 +317,6 @@ impl IsolatedRunner {
             summary: RunSummary::new(run, capture),
             details,
             threads: schism_interpose::spawned_thread_count(),
-        })
-    }
-
-    /// Returns the coverage of a run and, unless `visibility` hides them, the details of its first violation.
-    fn describe(&self, run: &CompletedRun, target: &RunTarget, visibility: Visibility) -> Result<RunDetails, RunError> {
-        let sites = SiteCoverage::take(&run.outcome);
-        let certificate = match run.outcome.violations.first() {
-            Some(violation) if visibility != Visibility::Hidden => &violation.certificate,
-            _ => {
-                return Ok(RunDetails {
-                    sites,
-                    ..RunDetails::default()
-                });
-            }
-        };
-
-        let logs = attempt_report::describe_operations(run);
-        let duplicate = explain_by_duplicate(run, &logs, target, self.settings.budget)?;
-        let until = certificate.at.unwrap_or(ScenarioTime::NEVER);
-
-        Ok(RunDetails {
-            sites,
-            table: attempt_report::format_table(&run.history, &logs, &certificate.operations, until),
-            attempts: attempt_report::format_retries(&run.history, &logs, &certificate.operations, duplicate),
-            html_report: None,
         })
     }
 

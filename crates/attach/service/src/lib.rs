@@ -23,7 +23,6 @@ mod build_directory;
 mod cluster_layout;
 mod consistency;
 mod coverage_summary;
-mod duplicate_writes;
 mod failure_report;
 mod isolated_runner;
 mod node_logs;

@@ -20,6 +20,7 @@ pub mod majority_availability;
 pub mod majority_durability;
 pub mod one_leader_per_term;
 pub mod raft;
+pub mod repeated_update;
 pub mod replica_convergence;
 mod rules;
 pub mod split_brain;

@@ -23,10 +23,7 @@
 //! the time of the proof or later. Keys with repeated values, and values that were never written, are left to the
 //! linearizability check. The lost-write check takes O(n log n) time per key.
 
-mod repeated_write;
 mod value_lineage;
-
-pub use repeated_write::explain_by_repeated_write;
 
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
@@ -35,7 +32,7 @@ use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use tiny_sort::stable::sort_by_key;
-use value_lineage::ValueFamilies;
+use value_lineage::{ValueFamilies, effective_end, may_write};
 
 /// Returns a violation for each lost write in `history`.
 ///
@@ -143,17 +140,24 @@ fn find_lost_writes(operations: &[&Operation], names: OperationNames) -> Vec<Los
     sort_by_key(&mut writes, |write| write.end);
 
     let mut lost = Vec::new();
-    for (index, write) in writes.iter().enumerate() {
+    for (index, write) in writes.iter().enumerate().rev() {
         if let Some(proof) = families.proof_of_loss(write) {
             lost.push(LostWrite {
                 write: (*write).clone(),
                 proof: proof.clone(),
                 is_overwritten: writes.get(index + 1).is_some_and(|next| next.end < proof.start),
+                may_be_overwritten: operations.iter().any(|other| may_write_between(other, write, proof)),
                 names,
             });
         }
     }
     lost
+}
+
+/// Returns `true` if `other` is a third operation that may have changed the key after `write` and before `proof`.
+fn may_write_between(other: &Operation, write: &Operation, proof: &Operation) -> bool {
+    let is_third = other.id != write.id && other.id != proof.id;
+    is_third && may_write(other) && other.start <= proof.end && effective_end(other) >= write.start
 }
 
 fn violation(finding: LostWrite) -> Violation {
@@ -185,13 +189,15 @@ fn violation(finding: LostWrite) -> Violation {
     format_observation(.proof),
     format_acknowledger(.proof, "at"),
     Seconds(.proof.end),
-    if *.is_overwritten { ", which cannot follow that write" } else { " although nothing overwrote it" }
+    if *.may_be_overwritten { ", which cannot follow that write" } else { " although nothing overwrote it" }
 )]
 struct LostWrite {
     write: Operation,
     proof: Operation,
     /// Whether another write to the key was acknowledged between the two.
     is_overwritten: bool,
+    /// Whether another write may have taken effect between the two, even one that is concurrent or was not acknowledged.
+    may_be_overwritten: bool,
     names: OperationNames,
 }
 

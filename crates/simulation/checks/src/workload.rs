@@ -84,6 +84,9 @@ pub struct HistoryInput<'a> {
     pub names: OperationNames,
     /// The budget for a search.
     pub budget: SearchBudget,
+    /// Whether a violation must be confirmed by the independent verifier, which can take far longer than the checker. Every
+    /// verdict needs that.
+    pub needs_verification: bool,
 }
 
 /// The result of [`Workload::check`].

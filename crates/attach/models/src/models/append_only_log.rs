@@ -18,7 +18,7 @@ use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use tiny_sort::stable::sort;
+use tiny_sort::stable::{sort, sort_by_key};
 
 /// A model of an append-only log.
 ///
@@ -117,6 +117,7 @@ impl Model for Log {
             }
         }
 
+        log.distinguish_repeated_appends();
         Some(log.decide())
     }
 }
@@ -262,6 +263,35 @@ impl<'a> LogHistory<'a> {
             appends: Vec::new(),
             failed: BTreeMap::new(),
             reads: Vec::new(),
+        }
+    }
+
+    /// Gives the second application of an append its own record, which stands for the second occurrence in each read.
+    ///
+    /// Two appends of a record that start together are interchangeable, so the one that ends first may come first. An
+    /// index in a response or a request would distinguish them, so such a history is left to the search.
+    fn distinguish_repeated_appends(&mut self) {
+        let has_indices =
+            self.appends.iter().any(|append| append.index.is_some()) || self.reads.iter().any(|read| read.from > 0);
+        if has_indices {
+            return;
+        }
+
+        let timeline = self.timeline;
+        let mut appends: Vec<&mut Append> = self.appends.iter_mut().collect();
+        sort_by_key(&mut appends, |append| (append.record, timeline.end(append.op_id)));
+        for same_record in appends.chunk_by_mut(|left, right| left.record == right.record) {
+            if let [first, second] = same_record
+                && timeline.start(first.op_id) == timeline.start(second.op_id)
+            {
+                second.record = self.values.add_occurrence(first.record);
+                for read in &mut self.reads {
+                    let occurrences = read.records.iter_mut().filter(|record| **record == first.record);
+                    for later in occurrences.skip(1) {
+                        *later = second.record;
+                    }
+                }
+            }
         }
     }
 
@@ -446,7 +476,11 @@ impl<'a> LogHistory<'a> {
                 first.index, second.index
             )
         };
-        evidence(message, &[first.op_id, second.op_id])
+
+        let mut operations = vec![first.op_id, second.op_id];
+        let append = self.appends.iter().find(|append| append.record == first.record);
+        operations.extend(append.map(|append| append.op_id).filter(|op_id| *op_id != first.op_id));
+        evidence(message, &operations)
     }
 
     /// Describes two operations that report different records at the same index.

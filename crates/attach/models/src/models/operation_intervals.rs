@@ -135,6 +135,12 @@ impl ValueInterner {
         number
     }
 
+    /// Returns a new ID with the same name as `number`, for another occurrence of that value.
+    pub(crate) fn add_occurrence(&mut self, number: u32) -> u32 {
+        self.names.push(self.name(number).to_owned());
+        self.names.len() as u32 - 1
+    }
+
     pub(crate) fn name(&self, number: u32) -> &str {
         &self.names[number as usize]
     }

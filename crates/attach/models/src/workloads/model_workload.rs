@@ -179,7 +179,9 @@ fn check_linearizability<M: WorkloadModel>(
             KeyOutcome::BudgetExhausted => is_decided = false,
             KeyOutcome::Invalid(witness) => {
                 report.non_linearizable_keys.insert(operations[0].key());
-                verify_model_violation(model, &calls, &witness)?;
+                if input.needs_verification {
+                    verify_model_violation(model, &calls, &witness)?;
+                }
                 let violation = witness.into_violation(CheckName::Linearizability, operations);
                 report.violations.push(violation);
             }

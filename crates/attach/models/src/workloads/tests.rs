@@ -3,12 +3,14 @@
 //! The reference shares no code with the models. It tries every order, or for eventual consistency every subset, of a few
 //! operations.
 
+mod repeated_updates;
+
 use super::{JsonWorkload, ModelWorkload, NamedWorkload, WORKLOADS};
 use crate::models::KeyValue;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed, TestRunner, contextualize_config};
-use schism_checks::history::{Acknowledger, History, Operation, OperationStatus};
+use schism_checks::history::{Access, Acknowledger, History, Operation, OperationStatus};
 use schism_checks::workload::{HistoryInput, HistoryReport, LastCalls, Workload};
 use schism_checks::{OperationNames, SearchBudget};
 use schism_trace::kv::{Key, Op, Response};
@@ -25,6 +27,8 @@ const MAX_STEPS: usize = 7;
 /// The time between the effects of two steps, in milliseconds. No lease expires within a history.
 const STEP_MS: u64 = 10;
 const KEY: Key = Key(0);
+/// An operation with this ID or a higher one is a second application, which may have any result.
+const FIRST_COPY_ID: u32 = 1000;
 
 /// The reference implementation of every model.
 #[derive(Clone, Default)]
@@ -266,6 +270,7 @@ impl Subject {
             trace: &Trace::default(),
             names: OperationNames::PutGet,
             budget: SearchBudget::default(),
+            needs_verification: true,
         };
         self.workload().check(&input).unwrap()
     }
@@ -279,7 +284,7 @@ impl Subject {
 
         (0..remaining.len()).any(|next| {
             let operation = remaining[next];
-            let observed = result_of(operation);
+            let observed = result_of(operation).filter(|_| operation.id < FIRST_COPY_ID);
             // No client presents the token of a grant that was lost.
             let token = observed.as_ref().and_then(Json::as_u64).unwrap_or(0);
 
@@ -295,12 +300,7 @@ impl Subject {
     /// Returns whether the same choice of updates explains all `final_reads`, and some choice explains each other read.
     fn is_eventually_consistent(&self, operations: &[Operation], final_reads: &[Operation]) -> bool {
         let (updates, reads): (Vec<_>, Vec<_>) = operations.iter().partition(|operation| operation.is_update());
-        let choices = || {
-            (0..1u32 << updates.len()).map(|bits| {
-                let chosen = (0..).zip(&updates).filter(|(index, _)| bits >> index & 1 == 1);
-                chosen.map(|(_, update)| *update).collect::<Vec<&Operation>>()
-            })
-        };
+        let choices = || subsets(&updates);
         let explains = |chosen: &[&Operation], read: &Operation| {
             let mut object = Object::default();
             for update in chosen {
@@ -328,17 +328,36 @@ impl Subject {
     }
 }
 
-/// Checks that `verdicts`, which returns that of the workload and that of the reference, agree on generated executions.
-fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) {
+fn subsets<'a>(operations: &[&'a Operation]) -> impl Iterator<Item = Vec<&'a Operation>> {
+    (0..1u32 << operations.len()).map(move |bits| {
+        let chosen = (0..).zip(operations).filter(|(index, _)| bits >> index & 1 == 1);
+        chosen.map(|(_, operation)| *operation).collect()
+    })
+}
+
+fn linearizable_subjects() -> impl Iterator<Item = Subject> {
+    let named = WORKLOADS
+        .iter()
+        .map(|named| Subject::new(named.name, Some((named.linearizable)())));
+    named.chain([Subject::new("kv", None)])
+}
+
+fn for_each_execution(model: &str, test: impl Fn(&Execution) -> Result<(), TestCaseError>) {
     let config = Config {
         cases: CASES,
         failure_persistence: None,
         rng_seed: RngSeed::Fixed(0),
         ..Config::default()
     };
+    let result = TestRunner::new(contextualize_config(config)).run(&executions(), |execution| test(&execution));
+    result.unwrap_or_else(|error| panic!("{model}: {error}"));
+}
+
+/// Checks that `verdicts`, which returns that of the workload and that of the reference, agree on generated executions.
+fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) {
     let invalid = Cell::new(0);
-    let result = TestRunner::new(contextualize_config(config)).run(&executions(), |execution| {
-        let (is_valid, expected) = verdicts(&execution);
+    for_each_execution(model, |execution| {
+        let (is_valid, expected) = verdicts(execution);
         prop_assert_eq!(is_valid, expected);
         prop_assert!(
             is_valid || execution.mutation != Mutation::None,
@@ -347,7 +366,6 @@ fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) 
         invalid.update(|count| count + u32::from(!is_valid));
         Ok(())
     });
-    result.unwrap_or_else(|error| panic!("{model}: {error}"));
 
     println!("{model}: {} of {CASES} histories are invalid", invalid.get());
     assert!(invalid.get() >= MIN_INVALID, "{model}: too few mutations had an effect");
@@ -355,11 +373,7 @@ fn assert_agreement(model: &str, verdicts: impl Fn(&Execution) -> (bool, bool)) 
 
 #[test]
 fn linearizability_agrees_with_brute_force_on_mutated_histories() {
-    let named = WORKLOADS
-        .iter()
-        .map(|named| Subject::new(named.name, Some((named.linearizable)())));
-
-    for subject in named.chain([Subject::new("kv", None)]) {
+    for subject in linearizable_subjects() {
         assert_agreement(subject.model, |execution| {
             let (mut operations, mut object) = subject.execute(execution, execution.mutation);
             operations.push(subject.read_after_steps(&mut object, 0));

@@ -49,6 +49,7 @@ fn violations_with(service: NodeService, exchanges: &[Exchange], trace: &Trace) 
         trace,
         names: OperationNames::WriteRead,
         budget: SearchBudget::default(),
+        needs_verification: true,
     };
     let violations = messages.workload.check(&input).unwrap().violations;
     violations.iter().map(|found| found.certificate.to_string()).collect()

@@ -63,6 +63,18 @@ fn during(Range { start, end }: Range<u64>, (op, status): (Op, OperationStatus))
     Timed { start, end, op, status }
 }
 
+/// Returns a history in which the ID of each operation is its index.
+fn history_of(operations: &[Timed]) -> History {
+    let mut history = History::default();
+    for (id, &Timed { start, end, op, status }) in (0..).zip(operations) {
+        history
+            .operations
+            .push(Operation::new(id, op, crate::test_interval(start..end), status));
+    }
+    history.sort();
+    history
+}
+
 /// The indices of a lost write and of the operation that proves the loss.
 #[derive(Debug, PartialEq)]
 struct Loss {
@@ -71,14 +83,7 @@ struct Loss {
 }
 
 fn losses(operations: &[Timed]) -> Vec<Loss> {
-    let mut history = History::default();
-    for (id, &Timed { start, end, op, status }) in (0..).zip(operations) {
-        history
-            .operations
-            .push(Operation::new(id, op, crate::test_interval(start..end), status));
-    }
-    history.sort();
-
+    let history = history_of(operations);
     let loss = |violation: Violation| Loss {
         write: violation.certificate.operations[0],
         proof: violation.certificate.operations[1],
@@ -397,6 +402,41 @@ fn last_write_before_a_rollback_is_reported_first() {
     ];
     let writes: Vec<u32> = losses(&operations).iter().map(|loss| loss.write).collect();
     assert_eq!(writes, [2, 1, 0]);
+}
+
+#[test]
+fn certificate_says_that_nothing_overwrote_a_write_only_if_nothing_can_have() {
+    let is_claimed = |other| {
+        let history = history_of(&[during(4..6, put(1)), other, during(10..12, get(None))]);
+        let violations = check(&history, OperationNames::PutGet);
+        let of_first_put = violations.iter().find(|lost| lost.certificate.operations[0] == 0);
+        of_first_put
+            .unwrap()
+            .certificate
+            .to_string()
+            .contains("nothing overwrote it")
+    };
+    let with_status = |status| (put(2).0, status);
+
+    assert!(is_claimed(during(0..1, put(2))), "an earlier write");
+    assert!(is_claimed(during(13..14, put(2))), "a write after the read");
+    assert!(
+        is_claimed(during(7..8, with_status(OperationStatus::Fail))),
+        "a refused write"
+    );
+    assert!(!is_claimed(during(7..8, put(2))), "a write in between");
+    assert!(
+        !is_claimed(during(3..5, put(2))),
+        "a concurrent write that responds first"
+    );
+    assert!(
+        !is_claimed(during(7..11, put(2))),
+        "a write that responds during the read"
+    );
+    assert!(
+        !is_claimed(during(7..8, with_status(OperationStatus::Info))),
+        "a write that timed out"
+    );
 }
 
 /// Generates a small history with arbitrary responses, so that both verdicts are common.

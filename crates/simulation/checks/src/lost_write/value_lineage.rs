@@ -42,12 +42,17 @@ pub(crate) struct ValueFamilies<'a> {
 }
 
 /// Returns the completion time of `operation`. An indeterminate one never completes.
-fn effective_end(operation: &Operation) -> ScenarioTime {
+pub(super) fn effective_end(operation: &Operation) -> ScenarioTime {
     if operation.status == OperationStatus::Info {
         ScenarioTime::NEVER
     } else {
         operation.end
     }
+}
+
+/// Returns `true` if `operation` has changed its key, or may have.
+pub(super) fn may_write(operation: &Operation) -> bool {
+    operation.is_acknowledged_write() || operation.is_update() && operation.status == OperationStatus::Info
 }
 
 /// Sorts `pairs`, and replaces the second element of each with the maximum so far.
@@ -86,8 +91,7 @@ impl<'a> ValueFamilies<'a> {
     /// Records the writes that may have taken effect. Returns `None` if two of them write the same value.
     fn collect_writes(&mut self, operations: &[&'a Operation]) -> Option<()> {
         for &operation in operations {
-            let may_write = operation.is_acknowledged_write() || operation.status == OperationStatus::Info;
-            if !may_write {
+            if !may_write(operation) {
                 continue;
             }
 

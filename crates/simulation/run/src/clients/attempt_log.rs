@@ -9,6 +9,7 @@ use schism_trace::kv::Response;
 use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 /// One attempt of an operation.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -41,6 +42,11 @@ impl AttemptRecord {
         }
     }
 
+    /// Returns `true` if this attempt definitely had no effect.
+    pub fn is_refused(&self) -> bool {
+        matches!(self.reply, Some((ClientReply::Refused { .. } | ClientReply::Failed, _)))
+    }
+
     /// Describes the reply to this attempt of `operation`, or returns `None` if the run ended first.
     pub fn describe_reply(&self, operation: &Operation) -> Option<String> {
         self.reply.map(|(reply, end)| match reply {
@@ -53,6 +59,19 @@ impl AttemptRecord {
             ClientReply::Unknown => "unknown".into(),
         })
     }
+}
+
+/// Returns the IDs of the operations of which more than one attempt may have taken effect.
+pub(crate) fn retried_operations(attempts: &[AttemptRecord]) -> BTreeSet<u32> {
+    let mut attempted = BTreeSet::new();
+    let mut retried = BTreeSet::new();
+    for attempt in attempts.iter().filter(|attempt| !attempt.is_refused()) {
+        let is_first = attempted.insert(attempt.operation);
+        if !is_first {
+            retried.insert(attempt.operation);
+        }
+    }
+    retried
 }
 
 /// The attempts of a run, in the order in which they started.

@@ -13,6 +13,7 @@ use super::second_leaders::ConcurrentLeaders;
 use super::unsupported_calls::reported_calls;
 use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
+use crate::clients::attempt_log::retried_operations;
 use crate::metrics::write_outages;
 use crate::plan::RunPlan;
 use crate::systems::Observability;
@@ -20,6 +21,7 @@ use crate::systems::run_target::{RunOptions, RunTarget};
 use crate::{RunError, metrics};
 use schism_checks::history::{History, Operation, OperationStatus};
 use schism_checks::leader_tenures::LeaderOverlap;
+use schism_checks::repeated_update::RepeatedUpdates;
 use schism_checks::split_brain::{SplitBrainParams, SplitBrainReport};
 use schism_checks::workload::{HistoryInput, HistoryReport};
 use schism_checks::{Certificate, CheckName, OperationNames, Seconds, Verdict, Violation};
@@ -219,6 +221,7 @@ impl CheckInput<'_> {
             trace: &self.output.trace,
             names: self.operation_names(),
             budget: options.budget,
+            needs_verification: true,
         };
 
         // A violation in the warm-up points to a wrong description of the system. The rest of the history then says
@@ -239,9 +242,11 @@ impl CheckInput<'_> {
             split_brain.periods.clear();
         }
 
+        let has_split_brain = !split_brain.violations.is_empty();
+
         // A valid history has no lost updates.
         let lost_updates = if model.is_valid == Some(false) {
-            workload.find_lost_updates(&input, !split_brain.violations.is_empty())
+            workload.find_lost_updates(&input, has_split_brain)
         } else {
             Some(Vec::new())
         };
@@ -250,6 +255,14 @@ impl CheckInput<'_> {
         let mut causes = split_brain.violations;
         causes.extend(lost_updates.unwrap_or_default());
         model.violations.splice(0..0, causes);
+
+        // A split-brain is already the explanation.
+        if model.is_valid == Some(false) && !has_split_brain {
+            let retried = retried_operations(&self.clients.attempts);
+            if let Some(repeated) = RepeatedUpdates::find(workload, &input, &model, &retried) {
+                repeated.add_to(&mut model.violations);
+            }
+        }
         Ok(HistoryResults {
             model,
             is_loss_decided,

@@ -30,7 +30,9 @@ impl Workload for KeyValueWorkload {
 
     fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
         let report = linearizability::check(input.history, input.budget);
-        verify_violations(input.history, &report)?;
+        if input.needs_verification {
+            verify_violations(input.history, &report)?;
+        }
 
         let mut non_linearizable_keys = BTreeSet::new();
         let mut violations = Vec::new();
@@ -45,30 +47,14 @@ impl Workload for KeyValueWorkload {
         })
     }
 
-    /// Also returns the repeated writes that make others seem lost.
     fn find_lost_updates(&self, input: &HistoryInput<'_>, has_split_brain: bool) -> Option<Vec<Violation>> {
-        let HistoryInput {
-            history, trace, names, ..
-        } = *input;
-        let missing_writes = lost_write::check(history, names);
-        if has_split_brain {
-            return Some(missing_writes);
-        }
+        let mut missing_writes = lost_write::check(input.history, input.names);
 
-        // Without a split-brain, a write is reported as lost only if nothing else explains its absence.
-        let mut violations = Vec::new();
-        let mut repeated_writes = BTreeSet::new();
-        for missing in missing_writes {
-            if let Some(repeated) = lost_write::explain_by_repeated_write(&missing, history, trace, names) {
-                let is_new = repeated_writes.insert(repeated.certificate.operations[0]);
-                if is_new {
-                    violations.push(repeated);
-                }
-            } else if !lost_write::may_be_stale_read(&missing, history) {
-                violations.push(missing);
-            }
+        // Without a split-brain, a write is reported as lost only if no lagging replica explains its absence.
+        if !has_split_brain {
+            missing_writes.retain(|missing| !lost_write::may_be_stale_read(missing, input.history));
         }
-        Some(violations)
+        Some(missing_writes)
     }
 
     fn is_refuted(&self, history: &History) -> bool {

@@ -163,7 +163,7 @@ fn failure_report_lists_attempts() {
     let all = lines.join(" ");
     assert!(all.contains("sent to n1 at "), "{all}");
     assert!(all.contains("timed out (outcome unknown) at "), "{all}");
-    assert!(all.contains("this retried write was applied twice: Add("), "{all}");
+    assert!(all.contains("took effect twice"), "{all}");
 }
 
 /// Runs seed 0 of a test of this module, and returns its standard error.
