@@ -34,6 +34,12 @@ fn main() -> Result<()> {
         "files" => thread_server::serve(Store::<engine::files::Files>::open(durability)?),
         #[cfg(feature = "fjall")]
         "fjall" => tokio_server::serve(Store::<engine::fjall::Fjall>::open(durability)?),
+        #[cfg(feature = "raft-engine")]
+        "raft-engine" => thread_server::serve(Store::<engine::raft_engine::RaftEngine>::open(durability)?),
+        #[cfg(feature = "raft-engine")]
+        "raft-engine-separate-sync" => {
+            thread_server::serve(Store::<engine::raft_engine::SeparateSync>::open(durability)?)
+        }
         #[cfg(feature = "redb")]
         "redb" => tokio_server::serve(Store::<engine::redb::Redb>::open(durability)?),
         _ => Err(format!("unknown engine `{engine}`; build with its feature").into()),

@@ -3,6 +3,8 @@
 pub mod files;
 #[cfg(feature = "fjall")]
 pub mod fjall;
+#[cfg(feature = "raft-engine")]
+pub mod raft_engine;
 #[cfg(feature = "redb")]
 pub mod redb;
 
