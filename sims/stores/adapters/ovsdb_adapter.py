@@ -19,7 +19,9 @@ class Connection:
         self.received = ""
 
     def status(self):
-        (selected,) = self.transact("_Server", {"op": "select", "table": "Database", "where": [["name", "==", "log"]], "columns": ["leader", "connected"]})
+        where = [["name", "==", "log"]]
+        select = {"op": "select", "table": "Database", "where": where, "columns": ["leader", "connected"]}
+        (selected,) = self.transact("_Server", select)
         (database,) = selected["rows"]
         return {"leader": database["leader"], "ready": database["connected"]}
 
