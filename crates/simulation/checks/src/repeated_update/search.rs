@@ -232,7 +232,7 @@ impl Search<'_> {
             violation.operations.contains(&update.id) && !next.operations.contains(&update.id)
         };
         let is_progress = next.at > violation.at || repetitions.iter().any(is_cleared);
-        next.at.filter(|_| is_progress)
+        if is_progress { next.at } else { None }
     }
 
     /// Returns a repetition that is confined to the times at which `update` may take effect, if a history can express one.
