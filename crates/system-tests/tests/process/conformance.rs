@@ -1,5 +1,6 @@
 //! A program prints the same on the real kernel and on the simulated one.
 
+use crate::sequences::KNOWN_DIFFERENCES;
 use crate::simulation::{Executable, Run, python, stdout};
 use rayon::prelude::*;
 use serde_json::Value;
@@ -50,7 +51,8 @@ fn difference(probe: &Value, recorded: &BTreeMap<&str, &str>) -> Option<String> 
     (*linux != result).then(|| format!("| `{name}` | `{linux}` | `{result}` |\n"))
 }
 
-/// Runs the probes in `tests/process/conformance/`, and generates the page of differences from their results on Linux.
+/// Runs the probes in `tests/process/conformance/`, and generates the page of differences from their results on Linux
+/// and from the known differences of the sequences.
 #[test]
 fn probes_differ_from_linux_only_as_documented() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -70,9 +72,15 @@ fn probes_differ_from_linux_only_as_documented() {
     let introduction = page.split("## Results").next().unwrap();
     let total = probes.len();
     let agreeing = total - differences.len();
+    let known: Vec<String> = KNOWN_DIFFERENCES
+        .iter()
+        .map(|kind| format!("* {}\n", kind.description))
+        .collect();
     let generated = format!(
-        "{introduction}## Results\n\n{agreeing} of {total} probes agree. These do not:\n\n\
+        "{introduction}## Results\n\nThe generated sequences differ in these ways:\n\n{}\n\
+         {agreeing} of {total} probes agree. These do not:\n\n\
          | probe | Linux | simulator |\n|---|---|---|\n{}",
+        known.concat(),
         differences.concat()
     );
     assert_data_eq!(generated, Data::read_from(&path, None).raw());

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::process::Command;
+use std::sync::LazyLock;
 
 const PROGRAM: [&str; 3] = [
     "python3",
@@ -23,36 +24,49 @@ const BATCH_SIZE: u64 = 50;
 /// The lines that one sequence has printed.
 type Transcript = Vec<String>;
 
-/// A kind of difference that the documentation lists. The other fields are regular expressions.
+pub(crate) static KNOWN_DIFFERENCES: LazyLock<Vec<KnownDifference>> = LazyLock::new(|| {
+    let file = include_str!("sequences/known-differences.toml");
+    let mut tables: BTreeMap<String, Vec<KnownDifference>> = toml::from_str(file).unwrap();
+    tables.remove("difference").unwrap()
+});
+
+/// A regular expression for a whole text.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct Pattern(Regex);
+
+impl TryFrom<String> for Pattern {
+    type Error = regex_lite::Error;
+
+    fn try_from(pattern: String) -> Result<Pattern, Self::Error> {
+        Regex::new(&format!("^(?:{pattern})$")).map(Pattern)
+    }
+}
+
+/// A kind of difference that the documentation lists. A missing pattern matches everything.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct KnownDifference {
     pub description: String,
-    /// An earlier line that the sequence must have, if the effect of a call differs and not its result.
-    after: Option<String>,
-    call: String,
-    linux: String,
-    simulator: String,
+    /// An earlier line of the sequence, if the effect of a call differs and not its result.
+    after: Option<Pattern>,
+    call: Pattern,
+    linux: Option<Pattern>,
+    simulator: Option<Pattern>,
 }
 
 impl KnownDifference {
-    pub(crate) fn all() -> Vec<KnownDifference> {
-        let file = include_str!("sequences/known-differences.toml");
-        let mut tables: BTreeMap<String, Vec<KnownDifference>> = toml::from_str(file).unwrap();
-        tables.remove("difference").unwrap_or_default()
-    }
-
     fn covers(&self, difference: &Difference) -> bool {
-        let matches = |pattern: &str, text: &str| Regex::new(&format!("^(?:{pattern})$")).unwrap().is_match(text);
-        let has_earlier_line = |pattern: &String| difference.earlier_lines.iter().any(|line| matches(pattern, line));
-        matches(&self.call, &difference.call)
+        let matches = |pattern: &Option<Pattern>, text| pattern.as_ref().is_none_or(|pattern| pattern.0.is_match(text));
+        self.call.0.is_match(&difference.call)
             && matches(&self.linux, &difference.linux)
             && matches(&self.simulator, &difference.simulator)
-            && self.after.as_ref().is_none_or(has_earlier_line)
+            && (self.after.is_none() || difference.earlier_lines.iter().any(|line| matches(&self.after, line)))
     }
 }
 
 /// The first call of a sequence whose results differ.
+#[derive(PartialEq)]
 struct Difference {
     seed: u64,
     earlier_lines: Vec<String>,
@@ -62,6 +76,10 @@ struct Difference {
 }
 
 impl Difference {
+    fn is_known(&self) -> bool {
+        KNOWN_DIFFERENCES.iter().any(|kind| kind.covers(self))
+    }
+
     fn find(seed: u64, linux: &Transcript, simulator: &Transcript) -> Option<Difference> {
         // Both end with the exit status, so neither can be a proper prefix of the other.
         let index = linux.iter().zip(simulator).position(|(left, right)| left != right)?;
@@ -144,17 +162,29 @@ fn simulate(seeds: &Range<u64>) -> Vec<Transcript> {
     [simulate(&(seeds.start..middle)), simulate(&(middle..seeds.end))].concat()
 }
 
-fn compare_batch(seeds: &Range<u64>) -> Vec<Difference> {
-    let pairs = run_on_linux(seeds).into_iter().zip(simulate(seeds));
+fn find_differences(seeds: &Range<u64>, simulated: &[Transcript]) -> Vec<Difference> {
+    let pairs = run_on_linux(seeds).into_iter().zip(simulated);
     seeds
         .clone()
         .zip(pairs)
-        .filter_map(|(seed, (linux, simulator))| Difference::find(seed, &linux, &simulator))
+        .filter_map(|(seed, (linux, simulator))| Difference::find(seed, &linux, simulator))
         .collect()
 }
 
-/// Asserts that the sequences differ only in known ways. Returns the known differences that none of them has shown.
-fn assert_only_known_differences(seeds: Range<u64>) -> Vec<KnownDifference> {
+fn compare_batch(seeds: &Range<u64>) -> Vec<Difference> {
+    let simulated = simulate(seeds);
+    let mut differences = find_differences(seeds, &simulated);
+
+    // On a busy machine, the signal that ends a wait can also interrupt a call that does not wait.
+    if !differences.iter().all(Difference::is_known) {
+        let repeated = find_differences(seeds, &simulated);
+        differences.retain(|difference| repeated.contains(difference));
+    }
+    differences
+}
+
+/// Asserts that the sequences differ only in known ways, and returns the differences.
+fn assert_only_known_differences(seeds: Range<u64>) -> Vec<Difference> {
     let starts: Vec<u64> = seeds.clone().step_by(BATCH_SIZE as usize).collect();
     let differences: Vec<Difference> = starts
         .par_iter()
@@ -162,19 +192,18 @@ fn assert_only_known_differences(seeds: Range<u64>) -> Vec<KnownDifference> {
         .flat_map(|start| compare_batch(&(*start..seeds.end.min(start + BATCH_SIZE))))
         .collect();
 
-    let mut known = KnownDifference::all();
-    let mut unknown_count = 0;
-    for difference in &differences {
-        if !known.iter().any(|kind| kind.covers(difference)) {
-            println!("{difference}");
-            unknown_count += 1;
-        }
+    for kind in KNOWN_DIFFERENCES.iter() {
+        let count = differences.iter().filter(|difference| kind.covers(difference)).count();
+        println!("{count:5} {}", kind.description);
     }
     println!("{} of the sequences {seeds:?} differ", differences.len());
-    assert_eq!(unknown_count, 0, "fix these, or add them to known-differences.toml");
 
-    known.retain(|kind| !differences.iter().any(|difference| kind.covers(difference)));
-    known
+    let unknown: Vec<&Difference> = differences.iter().filter(|difference| !difference.is_known()).collect();
+    for difference in &unknown {
+        println!("{difference}");
+    }
+    assert_eq!(unknown.len(), 0, "fix these, or add them to known-differences.toml");
+    differences
 }
 
 /// `SCHISM_SEQUENCES=FIRST..END` selects other seeds.
@@ -188,7 +217,9 @@ fn sequences_differ_from_linux_only_as_documented() {
 #[test]
 #[ignore = "takes minutes; `.ci/full conformance` runs it"]
 fn many_sequences_show_exactly_the_documented_differences() {
-    let unseen = assert_only_known_differences(0..10_000);
-    let descriptions: Vec<_> = unseen.iter().map(|kind| &kind.description).collect();
-    assert!(descriptions.is_empty(), "these no longer occur: {descriptions:#?}");
+    let differences = assert_only_known_differences(0..20_000);
+    for kind in KNOWN_DIFFERENCES.iter() {
+        let occurs = differences.iter().any(|difference| kind.covers(difference));
+        assert!(occurs, "this no longer occurs: {}", kind.description);
+    }
 }

@@ -7,6 +7,9 @@ use nix::poll::PollFlags;
 use std::cell::Cell;
 use std::task::Waker;
 
+/// The largest value that writes can produce.
+const MAX_VALUE: u64 = u64::MAX - 1;
+
 /// A number that is readable while it is not zero.
 #[derive(Default)]
 pub(super) struct Counter {
@@ -15,6 +18,7 @@ pub(super) struct Counter {
     is_semaphore: bool,
     /// Whether the next read fails, because the wall clock has been set.
     is_cancelled: Cell<bool>,
+    has_blocked_writer: Cell<bool>,
     waiters: WaitQueue,
 }
 
@@ -30,6 +34,21 @@ impl Counter {
     pub(super) fn add(&self, amount: u64) {
         self.value.set(self.value.get().saturating_add(amount));
         self.waiters.notify();
+    }
+
+    /// Adds the number in a write to an eventfd.
+    pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
+        let amount = u64::from_ne_bytes(bytes.try_into().or(Err(Errno::EINVAL))?);
+        if amount > MAX_VALUE {
+            return Err(Errno::EINVAL);
+        }
+        if self.value.get() > MAX_VALUE - amount {
+            self.has_blocked_writer.set(true);
+            return Err(Errno::EAGAIN);
+        }
+
+        self.add(amount);
+        Ok(bytes.len())
     }
 
     pub(super) fn clear(&self) {
@@ -56,6 +75,9 @@ impl Counter {
 
         let amount = if self.is_semaphore { 1 } else { self.value.get() };
         self.value.set(self.value.get() - amount);
+        if self.has_blocked_writer.take() {
+            self.waiters.notify();
+        }
         Ok(amount.to_ne_bytes().to_vec())
     }
 

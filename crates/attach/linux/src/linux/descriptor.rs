@@ -226,10 +226,7 @@ impl Object {
             Object::Unix(socket) => socket.write(bytes, &Ancillary::default(), None),
             Object::Tcp(socket) => socket.write(bytes),
             Object::Udp(socket) => socket.borrow_mut().send(bytes, None),
-            Object::EventFd(counter) => {
-                counter.add(u64::from_ne_bytes(bytes.try_into().map_err(|_| Errno::EINVAL)?));
-                Ok(bytes.len())
-            }
+            Object::EventFd(counter) => counter.write(bytes),
             Object::Output(output) => {
                 output.write(bytes);
                 Ok(bytes.len())

@@ -11,6 +11,7 @@ use super::tracee::{SIGNAL_SET_BYTES, Stop, Tracee, syscall_result, with_syscall
 use crate::{ProcessError, output};
 use nix::errno::Errno;
 use nix::libc::{SIGCHLD, SIGCONT, SIGURG, SIGWINCH, user_regs_struct};
+use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
@@ -109,14 +110,14 @@ pub(super) struct Thread {
     pub tracee: Tracee,
     /// The registers at the start of the current system call.
     pub registers: Option<user_regs_struct>,
+    /// Whether the kernel has not executed anything for the current system call.
+    pub is_at_syscall_entry: Cell<bool>,
     /// The number of consecutive system calls that have found no descriptor ready, and have not waited.
     pub empty_polls: u64,
     /// The number of [lookups](Thread::is_lookup) since the last other system call.
     lookups: u64,
     /// The value of [`Machine::state_changes`] when the thread last polled for a child.
     pub seen_state_changes: u64,
-    /// The number of requests that the current `io_submit` has performed.
-    pub submitted_requests: u64,
     /// The number of process events when the thread last had no signal to handle.
     seen_events: u64,
 }
@@ -128,10 +129,10 @@ impl Thread {
             process: process.clone(),
             tracee,
             registers: None,
+            is_at_syscall_entry: Cell::new(false),
             empty_polls: 0,
             lookups: 0,
             seen_state_changes: 0,
-            submitted_requests: 0,
             seen_events: 0,
         }
     }
@@ -241,12 +242,21 @@ impl Thread {
         }
     }
 
-    /// Has the kernel execute a system call that does not block, in place of the current one. This is possible once per
-    /// stop.
+    /// Has the kernel execute a system call that does not block, in place of the current one.
     pub(super) fn execute(&self, syscall: Sysno, args: &[u64]) -> Result<u64, SyscallError> {
         let registers = self.registers.expect("the thread should be in a system call");
-        self.tracee.set_registers(with_syscall(registers, syscall, args))?;
-        match self.with_disk(|| self.tracee.finish_syscall())? {
+        let registers = with_syscall(registers, syscall, args);
+        let is_first = self.is_at_syscall_entry.replace(false);
+        let run = || {
+            if is_first {
+                self.tracee.set_registers(registers)?;
+                self.tracee.finish_syscall()
+            } else {
+                self.tracee.repeat_syscall(registers)
+            }
+        };
+
+        match self.with_disk(run)? {
             Stop::Exit(status) => Err(SyscallError::Exit(status)),
             _ => Ok(syscall_result(self.tracee.registers()?.rax)?),
         }

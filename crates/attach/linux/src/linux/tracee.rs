@@ -132,6 +132,24 @@ impl Tracee {
         self.run_until(RunUntil::SyscallBoundary)
     }
 
+    /// Has a thread at the end of a system call make another, with the registers of its start. It takes no signal first.
+    pub(super) fn repeat_syscall(self, registers: user_regs_struct) -> Result<Stop, ProcessError> {
+        let mask = self.signal_mask()?;
+        self.set_signal_mask(u64::MAX)?;
+        self.set_registers(before_syscall(registers))?;
+        let entry = self.finish_syscall()?;
+        if entry != Stop::SyscallBoundary {
+            return Ok(entry);
+        }
+        self.set_signal_mask(mask)?;
+
+        match self.finish_syscall()? {
+            // The seccomp filter has selected the call.
+            Stop::Syscall => self.finish_syscall(),
+            stop => Ok(stop),
+        }
+    }
+
     fn run_until(self, until: RunUntil) -> Result<Stop, ProcessError> {
         self.check_alive()?;
         raw::resume(self.0, until, 0).map_err(trace_error)?;

@@ -20,23 +20,15 @@ pub(super) const UNNAMED: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
 /// The name under which a host finds a socket.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SocketName {
-    Path(Vec<u8>),
+    File {
+        device: u64,
+        inode: u64,
+    },
     /// Each type of socket has its own abstract names.
     Abstract {
         name: Vec<u8>,
         socket_type: i32,
     },
-}
-
-impl SocketName {
-    pub(super) fn new(sockaddr: &[u8], socket_type: i32) -> SocketName {
-        let name = sockaddr[UNNAMED.len()..].to_vec();
-        if name.starts_with(&[0]) {
-            SocketName::Abstract { name, socket_type }
-        } else {
-            SocketName::Path(name)
-        }
-    }
 }
 
 /// The sender of a message, as in `struct ucred`.
@@ -377,11 +369,11 @@ impl<F: Clone> UnixSocket<F> {
             Some(to) => to.inbox.clone(),
             None => self.peer.borrow().clone().ok_or(Errno::ENOTCONN)?,
         };
-        peer.check_sender(&self.inbox)?;
         if self.socket_type == SOCK_DGRAM && peer.is_dropped.get() {
             self.disconnect();
             return Err(Errno::ECONNREFUSED);
         }
+        peer.check_sender(&self.inbox)?;
         if peer.is_closed.get() {
             return Err(Errno::EPIPE);
         }

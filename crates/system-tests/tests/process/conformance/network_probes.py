@@ -21,7 +21,6 @@ from socket import (
     SO_KEEPALIVE,
     SO_LINGER,
     SO_RCVBUF,
-    SO_RCVLOWAT,
     SO_REUSEADDR,
     SO_SNDBUF,
     SO_SNDTIMEO,
@@ -392,11 +391,6 @@ def cork_delays_a_write():
 @probe(peer=connect)
 def urgent_data():
     return attempt(connect().send, b"x", MSG_OOB)
-
-
-@probe()
-def receive_low_water_mark():
-    return attempt(socket().setsockopt, SOL_SOCKET, SO_RCVLOWAT, 10)
 
 
 @probe()

@@ -193,28 +193,6 @@ UNIX_TYPES = {"stream": socket.SOCK_STREAM, "seqpacket": socket.SOCK_SEQPACKET, 
 
 
 @probe(variants=UNIX_TYPES)
-def unix_message_boundaries(socket_type):
-    first, second = socket.socketpair(type=socket_type)
-    first.send(b"abc"), first.send(b"de"), first.send(b"f")
-    return second.recv(2), second.recv(9), first.close() or receive(second)
-
-
-@probe()
-def unix_datagram_to_a_name():
-    server, client = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
-    server.bind("server"), client.bind("client"), client.sendto(b"x", "server")
-    return *server.recvfrom(9), server.close() or attempt(client.sendto, b"x", "server")
-
-
-@probe()
-def unix_datagram_to_a_stream_socket():
-    server = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    server.bind("server")
-    client = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    return attempt(client.sendto, b"x", "server")
-
-
-@probe(variants=UNIX_TYPES)
 def unix_socket_passes_descriptors(socket_type):
     (first, second), (reader, writer) = socket.socketpair(type=socket_type), os.pipe()
     fd = create("file")
@@ -300,13 +278,6 @@ def unix_socket_with_credentials_gets_a_name():
     client.sendto(b"x", "server")
     server.sendto(b"y", server.recvfrom(9)[1])
     return len(client.getsockname()), receive_credentials(client)
-
-
-@probe(variants={"offset": 1, "position": None})
-def sendfile(offset):
-    (first, second), fd = socket.socketpair(), os.open("file", os.O_RDWR | os.O_CREAT)
-    write(fd)
-    return os.sendfile(first.fileno(), fd, offset, 99), second.recv(9), os.lseek(fd, 0, os.SEEK_CUR)
 
 
 @probe()

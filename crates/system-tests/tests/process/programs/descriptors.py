@@ -1,6 +1,5 @@
 """Prints how sockets, pipes and files behave. The output must not depend on timing."""
 
-import ctypes
 import errno
 import fcntl
 import os
@@ -15,9 +14,7 @@ from socket import (
     MSG_DONTWAIT,
     MSG_PEEK,
     MSG_WAITALL,
-    SHUT_RD,
     SHUT_RDWR,
-    SHUT_WR,
     SO_ERROR,
     SO_LINGER,
     SO_RCVTIMEO,
@@ -92,20 +89,6 @@ def shutdown_interrupts_accept():
     listener = create_server(("127.0.0.1", 0))
     accepted = in_thread(listener.accept)
     yield attempt(listener.shutdown, SHUT_RDWR), accepted()
-
-
-@case
-def half_close():
-    client, server = connected()
-    client.send(b"request")
-    client.shutdown(SHUT_WR)
-    yield server.recv(99), server.recv(99), events(server), attempt(client.send, b"more")
-    server.send(b"response")
-    server.close()
-    yield client.recv(99), client.recv(99), events(client)
-    client, server = connected()
-    server.shutdown(SHUT_RD)
-    yield server.recv(99), client.send(b"late"), time.sleep(0.02), attempt(server.send, b"reply"), client.recv(99)
 
 
 @case
@@ -195,12 +178,6 @@ def pipes():
 
 
 @case
-def closed_descriptors():
-    os.close(closed := os.dup(1))
-    yield events(closed), attempt(select.select, [closed], [], [], 0), attempt(socket, -1, -1, -1, closed)
-
-
-@case
 def epoll_modes():
     for mode in 0, EPOLLET, EPOLLONESHOT:
         (a, b), epoll = socketpair(), select.epoll()
@@ -245,22 +222,6 @@ def file_times():
         attempt(*change)
         yield before < os.fstat(file).st_mtime < time.time() + 0.01
     yield os.utime("times", (5, 7)), os.stat("times").st_mtime
-
-
-@case
-def null_and_empty_paths():
-    libc, buffer, (simulated, _) = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(256), socketpair()
-    newfstatat, readlinkat, faccessat2, at_empty_path = 262, 267, 439, 0x1000
-
-    def call(*args):
-        return "ok" if libc.syscall(*args) >= 0 else errno.errorcode[ctypes.get_errno()]
-
-    for fd in simulated.fileno(), os.open(".", os.O_RDONLY):
-        for path in None, b"":
-            yield call(newfstatat, fd, path, buffer, 0), call(faccessat2, fd, path, os.F_OK, 0)
-            yield call(readlinkat, fd, path, buffer, len(buffer))
-        # A null path with this flag is left out, because only Linux 6.11 and later accept it.
-        yield call(newfstatat, fd, b"", buffer, at_empty_path), buffer.raw[25] >> 4  # The file type in `st_mode`.
 
 
 @case

@@ -6,6 +6,7 @@ On Linux, run it in new user, mount, network and PID namespaces, so that it reac
 sockets. Each sequence has a new process and an empty directory.
 """
 
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -53,12 +54,8 @@ def execute(call, draw, interrupter):
     arguments = call.arguments(draw)
     words = [word for argument in arguments for word in argument.words]
     words = [ctypes.c_long(word) if isinstance(word, int) else word for word in words]
-    if call.may_wait:
-        with interrupter:
-            result = LIBC.syscall(call.number, *words)
-            error = ctypes.get_errno()
-    else:
-        result = LIBC.syscall(call.number, *words)
+    with interrupter if call.may_wait else contextlib.nullcontext():
+        result = call.function(*words)
         error = ctypes.get_errno()
 
     if result < 0:
@@ -71,7 +68,8 @@ def execute(call, draw, interrupter):
         outcome.append("SIGPIPE")
 
     texts = ", ".join(argument.text for argument in arguments)
-    return f"{call.name}({texts}) = {' '.join(filter(None, outcome))}"
+    mark = "unusual " if draw.has_unusual else ""
+    return f"{mark}{call.name}({texts}) = {' '.join(filter(None, outcome))}"
 
 
 def run_sequence(seed, settling_s):

@@ -84,12 +84,14 @@ class Objects:
         self.kinds = {}  # By descriptor.
         self.children = []
         self.timers = []
+        self.has_edge_triggered_entry = False
         # The connections of an earlier sequence may still hold its ports.
         first_port = 2000 + 2 * (seed % 10_000)
         self.ports = {"A": first_port, "B": first_port + 1}
 
     def __str__(self):
-        return ", ".join(map(self.name, self.kinds))
+        names = ", ".join(map(self.name, self.kinds))
+        return f"{names} with EPOLLET" if self.has_edge_triggered_entry else names
 
     def name(self, fd):
         return f"{self.kinds.get(fd, 'closed')}:{fd}"

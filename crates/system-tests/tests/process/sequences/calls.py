@@ -1,6 +1,7 @@
 """The system calls of the sequences. Each function draws the arguments of the call of its name."""
 
 import ctypes
+import functools
 import os
 import select
 import signal
@@ -13,6 +14,7 @@ from arguments import (
     CLOSED_FD,
     CONSTANTS,
     FILES,
+    LIBC,
     NULL,
     SOCKETS,
     TCP,
@@ -31,7 +33,7 @@ from arguments import (
 
 class Call(NamedTuple):
     name: str
-    number: int
+    function: Callable
     arguments: Callable
     # The share of the sequences that use the call, and its weight in them.
     share: float
@@ -41,15 +43,19 @@ class Call(NamedTuple):
 
 
 CALLS = []
-OFTEN, SOMETIMES, SELDOM = 0.9, 0.5, 0.25
+OFTEN, SOMETIMES, SELDOM = 0.8, 0.45, 0.2
 CREATION_FLAGS = "O_NONBLOCK O_CLOEXEC"
 POLLABLE = (*SOCKETS, "pipe-reader", "pipe-writer", "epoll", "eventfd", "timerfd", "signalfd", "inotify")
 CLOCKS = "CLOCK_REALTIME CLOCK_MONOTONIC CLOCK_BOOTTIME"
 
 
 def call(number, share=SELDOM, may_wait=False, has_stable_result=True):
-    def declare(function):
-        CALLS.append(Call(function.__name__.rstrip("_"), number, function, share, may_wait, has_stable_result))
+    """Declares the system call with this number on x86-64. Without a number, the C library makes the call."""
+
+    def declare(arguments):
+        name = arguments.__name__.rstrip("_")
+        function = getattr(LIBC, name) if number is None else functools.partial(LIBC.syscall, number)
+        CALLS.append(Call(name, function, arguments, share, may_wait, has_stable_result))
 
     return declare
 
@@ -124,7 +130,7 @@ def fstat(draw):
     return draw.fd(), draw.status()
 
 
-@call(8)
+@call(8, OFTEN)
 def lseek(draw):
     fd = draw.fd(FILES)
     if draw.kind(fd) == "directory":
@@ -156,24 +162,24 @@ def write(draw):
     return draw.fd(), draw.input()
 
 
-@call(19, may_wait=True)
+@call(19, SOMETIMES, may_wait=True)
 def readv(draw):
     fd = draw.fd()
     return fd, draw.vector(lambda: buffer_for(draw, fd))
 
 
-@call(20, may_wait=True)
+@call(20, SOMETIMES, may_wait=True)
 def writev(draw):
     return draw.fd(), draw.vector(draw.input)
 
 
-@call(17)
+@call(17, OFTEN)
 def pread64(draw):
     fd = draw.fd(FILES)
     return fd, buffer_for(draw, fd), draw.one_of("0 3 50", "-1")
 
 
-@call(18)
+@call(18, OFTEN)
 def pwrite64(draw):
     return draw.fd(FILES), draw.input(), draw.one_of("0 3 50", "-1")
 
@@ -195,13 +201,13 @@ def offset(draw):
     return Argument(f"&{value}", [ctypes.byref(word)], lambda _: f"&{word.value}")
 
 
-@call(40, SOMETIMES, may_wait=True)
+@call(40, OFTEN, may_wait=True)
 def sendfile(draw):
     sink, source = draw.fd((*SOCKETS, "pipe-writer", "file")), draw.fd(FILES)
     return sink, source, draw.optional(offset(draw)), draw.one_of("4 100", "0")
 
 
-@call(275, SOMETIMES, may_wait=True)
+@call(275, OFTEN, may_wait=True)
 def splice(draw):
     streams = (*TCP, "unix-stream", "file")
     if draw.rng.random() < 0.5:
@@ -327,7 +333,7 @@ def entry_names(entries):
     return sorted(names)
 
 
-@call(217)
+@call(217, OFTEN)
 def getdents64(draw):
     fd = draw.fd(["directory"])
     # Whether a listing that has begun shows later changes is unspecified.
@@ -339,27 +345,27 @@ def getdents64(draw):
     return fd, draw.pointer(buffer), constant(str(size))
 
 
-@call(77)
+@call(77, OFTEN)
 def ftruncate(draw):
     return draw.fd(FILES), draw.one_of("0 3 50", "-1")
 
 
-@call(285)
+@call(285, OFTEN)
 def fallocate(draw):
     return draw.fd(FILES), draw.flags("FALLOC_FL_KEEP_SIZE"), draw.one_of("0 5", "-1"), draw.one_of("1 40", "0 -1")
 
 
-@call(74)
+@call(74, OFTEN)
 def fsync(draw):
     return [draw.fd((*FILES, "directory"))]
 
 
-@call(306)
+@call(306, OFTEN)
 def syncfs(draw):
     return [draw.fd(FILES)]
 
 
-@call(73, may_wait=True)
+@call(73, OFTEN, may_wait=True)
 def flock(draw):
     return draw.fd(FILES), draw.one_of("LOCK_SH+LOCK_NB LOCK_EX+LOCK_NB LOCK_EX LOCK_UN", "0 UNKNOWN_FLAG")
 
@@ -370,7 +376,7 @@ def inotify_init1(draw):
     return [draw.flags("O_CLOEXEC", required="O_NONBLOCK")]
 
 
-@call(254, SOMETIMES)
+@call(254, OFTEN)
 def inotify_add_watch(draw):
     return draw.fd(["inotify"]), draw.path(), draw.one_of("IN_CREATE+IN_DELETE", "0")
 
@@ -421,7 +427,17 @@ def bind(draw):
 @call(42, OFTEN, may_wait=True)
 def connect(draw):
     fd = draw.fd(SOCKETS)
-    return fd, draw.sockaddr(fd)
+    peer = draw.sockaddr(fd)
+    if draw.kind(fd) in TCP and peer.text == bound_name(draw, fd):
+        raise MissingObject  # Linux would connect the socket to itself.
+    return fd, peer
+
+
+def bound_name(draw, fd):
+    """Returns A or B if a TCP socket has that port."""
+    sockaddr = memory(bytes(128))
+    LIBC.getsockname(*fd.words, sockaddr, ctypes.byref(ctypes.c_int(128)))
+    return draw.objects.describe_sockaddr(sockaddr.raw).split(":")[-1]
 
 
 @call(50, SOMETIMES)
@@ -560,24 +576,24 @@ def incoming_message(draw, is_batch):
     return draw.pointer(message(sized(name), vector, sized(control), describe))
 
 
-@call(46, SOMETIMES, may_wait=True)
+@call(46, OFTEN, may_wait=True)
 def sendmsg(draw):
     fd = draw.fd(SOCKETS)
     return fd, outgoing_message(draw, fd), draw.flags(SEND_FLAGS)
 
 
-@call(47, SOMETIMES, may_wait=True)
+@call(47, OFTEN, may_wait=True)
 def recvmsg(draw):
     return draw.fd(SOCKETS), incoming_message(draw, is_batch=False), draw.flags(RECEIVE_FLAGS)
 
 
-@call(307, may_wait=True)
+@call(307, SOMETIMES, may_wait=True)
 def sendmmsg(draw):
     fd = draw.fd(SOCKETS)
     return fd, outgoing_message(draw, fd), draw.one_of("1", "0"), draw.flags(SEND_FLAGS)
 
 
-@call(299, may_wait=True)
+@call(299, SOMETIMES, may_wait=True)
 def recvmmsg(draw):
     return draw.fd(SOCKETS), incoming_message(draw, is_batch=True), draw.one_of("1", "0"), draw.flags("MSG_PEEK"), NULL
 
@@ -658,7 +674,7 @@ def epoll_wait(draw):
     return draw.fd(["epoll"]), *ready_events(draw), constant("0")
 
 
-@call(441)
+@call(441, OFTEN)
 def epoll_pwait2(draw):
     return draw.fd(["epoll"]), *ready_events(draw), draw.timespec(fraction=0), draw.signal_set(), draw.signal_set_size()
 
@@ -689,6 +705,12 @@ def clock_gettime(draw):
     return draw.one_of(f"{CLOCKS} CLOCK_MONOTONIC_RAW CLOCK_THREAD_CPUTIME_ID", "UNKNOWN 10"), draw.pointer(
         ignored("qq")
     )
+
+
+@call(None)
+def clock_gettime_(draw):
+    """Reads a clock through the vDSO, which does not check its pointer."""
+    return draw.one_of(CLOCKS, "UNKNOWN 10"), ignored("qq")
 
 
 @call(96)
@@ -728,7 +750,7 @@ def timerfd_settime(draw):
     return draw.fd(["timerfd"]), draw.flags("TIMER_ABSTIME"), new_setting(draw, (0, 1)), draw.optional(old_setting())
 
 
-@call(287, SOMETIMES)
+@call(287, OFTEN)
 def timerfd_gettime(draw):
     return draw.fd(["timerfd"]), draw.pointer(old_setting())
 
@@ -749,17 +771,17 @@ def timer_id(draw):
     return draw.choice([Argument("timer", [draw.objects.timers[-1]])], [constant("UNKNOWN")])
 
 
-@call(223, SOMETIMES)
+@call(223, OFTEN)
 def timer_settime(draw):
     return timer_id(draw), draw.flags("TIMER_ABSTIME"), new_setting(draw), NULL
 
 
-@call(224, SOMETIMES)
+@call(224, OFTEN)
 def timer_gettime(draw):
     return timer_id(draw), draw.pointer(ignored("4q"))
 
 
-@call(226)
+@call(226, SOMETIMES)
 def timer_delete(draw):
     draw.on_success = lambda _: draw.objects.timers.clear()
     return [timer_id(draw)]

@@ -4,8 +4,10 @@ import os
 import select
 import signal
 import socket
+import struct
+import time
 
-from arguments import LIBC
+from arguments import CONSTANTS, LIBC
 
 FIXTURES = []
 UNIX_TYPES = {
@@ -68,7 +70,9 @@ def tcp_connection(objects, rng):
     client.connect(listener.getsockname())
     server, _ = listener.accept()
     client.send(rng.choice([b"", b"pending"]))
-    add(objects, rng, kind, listener, client, server, ip_socket(kind))
+    # Without the listener, there is a port that refuses connections.
+    sockets = [client, server, ip_socket(kind), listener]
+    add(objects, rng, kind, *sockets[: rng.choice([2, 3, 4, 4])])
 
 
 @fixture
@@ -86,8 +90,9 @@ def udp_sockets(objects, rng):
 def unix_pair(objects, rng):
     kind = rng.choice(list(UNIX_TYPES))
     first, second = socket.socketpair(type=UNIX_TYPES[kind])
-    if rng.random() < 0.5:
-        first.send(b"pending")
+    for _ in range(rng.randrange(3)):
+        standard_error = [2] if rng.random() < 0.3 else []
+        socket.send_fds(first, [b"pending"], standard_error)
     add(objects, rng, kind, first, second)
 
 
@@ -105,12 +110,23 @@ def unix_server(objects, rng):
 
 @fixture
 def event_loop(objects, rng):
-    add(objects, rng, "epoll", LIBC.epoll_create1(0))
-    add(objects, rng, "eventfd", os.eventfd(rng.randrange(3)))
-    for fd in list(objects.kinds)[:-2]:
-        event = select.EPOLLIN | rng.choice([0, select.EPOLLOUT, select.EPOLLET, select.EPOLLONESHOT])
+    """Creates an epoll instance that watches all earlier descriptors, and one more source of events."""
+    match rng.choice(["eventfd", "timerfd", "inotify"]):
+        case "eventfd":
+            add(objects, rng, "eventfd", os.eventfd(rng.randrange(3)))
+        case "timerfd":
+            add(objects, rng, "timerfd", LIBC.timerfd_create(time.CLOCK_MONOTONIC, 0))
+        case "inotify":
+            add(objects, rng, "inotify", LIBC.inotify_init())
+
+    epoll = LIBC.epoll_create1(0)
+    mode = rng.choice([0, 0, select.EPOLLET, select.EPOLLONESHOT])
+    objects.has_edge_triggered_entry = mode == select.EPOLLET
+    for fd in objects.kinds:
+        event = select.EPOLLIN | rng.choice([0, select.EPOLLOUT]) | mode
         # This fails for files and directories.
-        LIBC.epoll_ctl(list(objects.kinds)[-2], 1, fd, event.to_bytes(4, "little") + fd.to_bytes(8, "little"))
+        LIBC.epoll_ctl(epoll, CONSTANTS["EPOLL_CTL_ADD"], fd, struct.pack("=IQ", event, fd))
+    add(objects, rng, "epoll", epoll)
 
 
 @fixture

@@ -121,23 +121,17 @@ impl Thread {
         self.execute(Sysno::munmap, &[id, CONTEXT_BYTES]).and(SUCCESS)
     }
 
-    /// Submits the next request. The kernel can execute only one call per stop, so the thread repeats this one for each.
+    /// Submits requests until one is invalid. Its error is reported only if it is the first.
     async fn io_submit(&mut self, id: u64, count: u64, requests: Ptr) -> SyscallResult {
         let context = self.aio_context(id)?;
-        let done = std::mem::take(&mut self.submitted_requests);
-        if done == count {
-            return Ok(Outcome::Return(count));
-        }
-
-        let next_request = self.tracee.read(requests + done * size_of::<Ptr>() as u64)?;
-        match self.submit(&context, next_request).await {
-            Ok(()) => {
-                self.submitted_requests = done + 1;
-                Ok(Outcome::Retry)
+        for index in 0..count {
+            let request = self.tracee.read(requests + index * size_of::<Ptr>() as u64)?;
+            match self.submit(&context, request).await {
+                Err(SyscallError::Errno(_)) if index > 0 => return Ok(Outcome::Return(index)),
+                result => result?,
             }
-            Err(SyscallError::Errno(_)) if done > 0 => Ok(Outcome::Return(done)),
-            Err(error) => Err(error),
         }
+        Ok(Outcome::Return(count))
     }
 
     /// Waits for `min` events or the timeout, and moves up to `max` events to `result`. See io_getevents(2).

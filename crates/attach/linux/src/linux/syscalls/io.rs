@@ -1,59 +1,30 @@
 //! Reading and writing.
 
+use super::control_messages::{ControlBuffer, ControlData};
 use super::time::Unit;
-use super::unix_sockets::{CONTROL_HEADER_BYTES, ControlBuffer, ControlData, check_name};
-use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call};
+use super::transfer::{CONTROL_LENGTH_OFFSET, FLAGS_OFFSET, Transfer, needs_socket, total_length};
+use super::unix_sockets::check_name;
+use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode};
 use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::readiness::POLLRDHUP;
 use crate::linux::thread::{SyscallError, Thread, Wait};
-use crate::linux::tracee::buffer;
-use crate::linux::unix::SenderIds;
 use crate::linux::{interfaces, raw, socket_address};
 use crate::pipe::ReadMode;
 use nix::errno::Errno;
 use nix::libc::{
-    self, MSG_CTRUNC, MSG_DONTWAIT, MSG_NOSIGNAL, MSG_OOB, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO,
-    SOL_SOCKET,
+    self, MSG_CTRUNC, MSG_DONTWAIT, MSG_NOSIGNAL, MSG_OOB, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET,
 };
 use nix::sys::uio::RemoteIoVec;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::task::Waker;
 use std::time::Duration;
 use syscalls::Sysno;
 
-/// The largest number of buffers in one call (`IOV_MAX`).
-const MAX_BUFFERS: usize = 1024;
 /// The largest number of bytes that are copied at once. It exceeds the size of any datagram.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 /// The largest number of random bytes that one call returns.
 const MAX_RANDOM_BYTES: usize = 32 << 20;
-
-/// The offsets of `msg_namelen`, `msg_controllen` and `msg_flags` in `struct msghdr`, and of `msg_len` after it.
-const NAME_LENGTH_OFFSET: u64 = 8;
-const CONTROL_LENGTH_OFFSET: u64 = 40;
-const FLAGS_OFFSET: u64 = 48;
-const MESSAGE_LENGTH_OFFSET: u64 = 56;
-
-/// The flags of preadv2(2) and pwritev2(2) in the simulated release of Linux.
-const KNOWN_RWF_FLAGS: i32 = libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_NOWAIT | libc::RWF_APPEND;
-
-/// The alignment of control messages, in bytes.
-const CONTROL_ALIGNMENT: u64 = 8;
-
-/// The arguments of a call that reads or writes.
-#[derive(Default)]
-struct Transfer {
-    buffers: Vec<RemoteIoVec>,
-    flags: i32,
-    /// The address of the peer's `sockaddr`, or 0.
-    name: Ptr,
-    /// The length of `name` when sending, and otherwise the address of that length.
-    name_length: u64,
-    /// The address of the `msghdr`, if the call has one.
-    header: Option<Ptr>,
-    control: ControlBuffer,
-}
 
 /// The result of a call that reads.
 #[derive(Default)]
@@ -78,45 +49,6 @@ impl Received {
     }
 }
 
-impl Transfer {
-    fn single(address: Ptr, length: usize) -> Transfer {
-        Transfer {
-            buffers: vec![buffer(address, length)],
-            ..Transfer::default()
-        }
-    }
-
-    fn read_mode(&self) -> ReadMode {
-        if self.has_flag(MSG_PEEK) {
-            ReadMode::Peek
-        } else {
-            ReadMode::Consume
-        }
-    }
-
-    fn length(&self) -> usize {
-        total_length(&self.buffers)
-    }
-
-    fn has_null_buffer(&self) -> bool {
-        self.buffers.iter().any(|buffer| buffer.base == 0 && buffer.len > 0)
-    }
-
-    fn has_flag(&self, flag: i32) -> bool {
-        self.flags & flag != 0
-    }
-
-    /// Removes the first `count` bytes from the buffers.
-    fn advance(&mut self, mut count: usize) {
-        for buffer in &mut self.buffers {
-            let skipped = count.min(buffer.len);
-            buffer.base += skipped;
-            buffer.len -= skipped;
-            count -= skipped;
-        }
-    }
-}
-
 /// Returns the timeout that the socket option `name` sets. A value of 0 sets none.
 fn socket_timeout(file: &OpenFile, name: i32) -> Option<Duration> {
     let bytes = file.option((SOL_SOCKET, name))?;
@@ -132,149 +64,7 @@ fn discards_bytes(file: &OpenFile, transfer: &Transfer) -> bool {
     matches!(file.object, Object::Tcp(_)) && transfer.has_flag(MSG_TRUNC)
 }
 
-/// Returns `true` for the calls that work only on sockets.
-fn needs_socket(call: Call) -> bool {
-    match_call!(call, {
-        recvfrom() | recvmsg() | recvmmsg() | sendto() | sendmsg() | sendmmsg() => true,
-        _ => false,
-    })
-}
-
-/// Returns `true` if a call on `object` has nothing to transfer, and therefore succeeds in any state of the object.
-fn is_empty(call: Call, object: &Object, transfer: &Transfer) -> bool {
-    let has_no_bytes = transfer.length() == 0;
-    match_call!(call, {
-        readv() | writev() | preadv2() | pwritev2() => has_no_bytes,
-        read() => has_no_bytes && (object.is_socket() || object.is_pipe()),
-        write() => has_no_bytes && object.is_pipe(),
-        _ => false,
-    })
-}
-
-/// Returns `true` if a call for several messages has none.
-fn has_no_messages(call: Call) -> bool {
-    match_call!(call, {
-        recvmmsg(_fd: Fd, _headers: Ptr, count: u32) | sendmmsg(_fd: Fd, _headers: Ptr, count: u32) => count == 0,
-        _ => false,
-    })
-}
-
-/// Fails if a call has an offset, because no simulated file has positions.
-fn check_has_no_offset(call: Call) -> Result<(), Errno> {
-    decode!(call, _fd: Fd, _buffers: Ptr, _count: usize, offset: i64);
-    match (call.number, offset) {
-        (Sysno::preadv2 | Sysno::pwritev2, -1) => Ok(()),
-        (Sysno::preadv2 | Sysno::pwritev2 | Sysno::pwrite64 | Sysno::pwritev, ..0) => Err(Errno::EINVAL),
-        (Sysno::preadv2 | Sysno::pwritev2 | Sysno::pwrite64 | Sysno::pwritev, _) => Err(Errno::ESPIPE),
-        _ => Ok(()),
-    }
-}
-
-fn total_length(buffers: &[RemoteIoVec]) -> usize {
-    buffers.iter().fold(0, |total, buffer| total.saturating_add(buffer.len))
-}
-
 impl Thread {
-    /// Decodes an array of `struct iovec`.
-    fn decode_vector(&self, iov: Ptr, count: usize) -> Result<Transfer, Errno> {
-        if count > MAX_BUFFERS {
-            return Err(Errno::EINVAL);
-        }
-
-        let buffers = self.tracee.read_slice::<[u64; 2]>(iov, count)?;
-        let buffers = buffers
-            .into_iter()
-            .map(|[address, length]| buffer(address, length as usize))
-            .collect();
-        Ok(Transfer {
-            buffers,
-            ..Transfer::default()
-        })
-    }
-
-    /// Decodes a `struct msghdr`.
-    fn decode_message(&self, call: Call, header: Ptr, flags: i32) -> Result<Transfer, Errno> {
-        let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
-        let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
-        // As in `sendto` and `recvfrom`, a sender passes the name's length, and a receiver the address of that length.
-        let name_length = if is_sent {
-            // Unlike `sendto`, these calls accept a length beyond that of any name.
-            (name_bytes as u32)
-                .min(size_of::<libc::sockaddr_storage>() as u32)
-                .into()
-        } else {
-            header + NAME_LENGTH_OFFSET
-        };
-
-        Ok(Transfer {
-            flags,
-            name: if is_sent && name_length == 0 { 0 } else { name },
-            name_length,
-            header: Some(header),
-            control: ControlBuffer {
-                address: control,
-                length: control_bytes,
-            },
-            ..self.decode_vector(iov, count as usize)?
-        })
-    }
-
-    fn decode_transfer(&self, call: Call) -> Result<Transfer, Errno> {
-        match_call!(call, {
-            read(_fd: Fd, buffer: Ptr, length: usize) | write(_fd: Fd, buffer: Ptr, length: usize) =>
-                Ok(Transfer::single(buffer, length)),
-            readv(_fd: Fd, iov: Ptr, count: usize) | writev(_fd: Fd, iov: Ptr, count: usize) =>
-                self.decode_vector(iov, count),
-            preadv2(_fd: Fd, iov: Ptr, count: usize, _offset: i64, _offset_high: u64, flags: i32)
-            | pwritev2(_fd: Fd, iov: Ptr, count: usize, _offset: i64, _offset_high: u64, flags: i32) => {
-                let mut transfer = self.decode_vector(iov, count)?;
-                if transfer.length() > 0 {
-                    check_flags(flags, KNOWN_RWF_FLAGS).or(Err(Errno::EOPNOTSUPP))?;
-                }
-                if flags & libc::RWF_NOWAIT != 0 {
-                    transfer.flags = MSG_DONTWAIT;
-                }
-                Ok(transfer)
-            },
-            recvfrom(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: Ptr)
-            | sendto(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: u64) =>
-                Ok(Transfer { flags, name, name_length, ..Transfer::single(buffer, length) }),
-            recvmsg(_fd: Fd, header: Ptr, flags: i32) | recvmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32)
-            | sendmsg(_fd: Fd, header: Ptr, flags: i32) | sendmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32) =>
-                self.decode_message(call, header, flags),
-        })
-    }
-
-    /// Checks that `call` suits a simulated object, given whether that `permits` the direction, and decodes it. Returns
-    /// `None` if there is nothing to do.
-    fn prepare_transfer(
-        &self,
-        call: Call,
-        object: &Object,
-        permits: Result<(), Errno>,
-    ) -> Result<Option<Transfer>, Errno> {
-        if needs_socket(call) && !object.is_socket() {
-            return Err(Errno::ENOTSOCK);
-        }
-        check_has_no_offset(call)?;
-        permits?;
-        if has_no_messages(call) {
-            return Ok(None);
-        }
-
-        let transfer = self.decode_transfer(call)?;
-        Ok((!is_empty(call, object, &transfer)).then_some(transfer))
-    }
-
-    /// Ends a call that has transferred `length` bytes. The calls for several messages transfer only the first.
-    fn finish_transfer(&self, call: Call, transfer: &Transfer, length: usize) -> SyscallResult {
-        let (Sysno::recvmmsg | Sysno::sendmmsg, Some(header)) = (call.number, transfer.header) else {
-            return Ok(Outcome::Return(length as u64));
-        };
-        self.tracee.write(header + MESSAGE_LENGTH_OFFSET, length as u32)?;
-        Ok(Outcome::Return(1))
-    }
-
     /// Repeats `attempt` until it does not fail with `EAGAIN`, if the file is blocking. `timeout_option` is the socket
     /// option that limits the wait.
     pub(super) async fn retry<T>(
@@ -458,65 +248,6 @@ impl Thread {
         Ok(copied_bytes)
     }
 
-    /// Appends as much of a control message as fits to the `written` part of the program's buffer. See cmsg(3).
-    fn append_control_message(
-        &self,
-        control: ControlBuffer,
-        written: &mut ControlData,
-        (level, message_type): (i32, i32),
-        data: &[u8],
-    ) -> Result<(), Errno> {
-        let room = control.after(written.length);
-        let message_bytes = CONTROL_HEADER_BYTES + data.len() as u64;
-        written.is_truncated |= room.length < message_bytes;
-        if room.length < CONTROL_HEADER_BYTES {
-            return Ok(());
-        }
-
-        let copied_bytes = message_bytes.min(room.length);
-        let mut message = copied_bytes.to_ne_bytes().to_vec();
-        message.extend(level.to_ne_bytes());
-        message.extend(message_type.to_ne_bytes());
-        message.extend(data);
-        self.tracee
-            .write_slice(room.address, &message[..copied_bytes as usize])?;
-
-        written.length += message_bytes.next_multiple_of(CONTROL_ALIGNMENT).min(room.length);
-        Ok(())
-    }
-
-    fn copy_credentials(&self, sender: SenderIds, control: ControlBuffer) -> Result<ControlData, Errno> {
-        let ucred = [sender.process, sender.user, sender.group]
-            .map(u32::to_ne_bytes)
-            .concat();
-        let mut written = ControlData::default();
-        self.append_control_message(control, &mut written, (SOL_SOCKET, libc::SCM_CREDENTIALS), &ucred)?;
-        Ok(written)
-    }
-
-    /// Copies the control messages that tell where a datagram from `sender` has arrived, if `file` asks for any.
-    fn copy_packet_info(
-        &self,
-        file: &OpenFile,
-        sender: Ipv4Addr,
-        control: ControlBuffer,
-    ) -> Result<ControlData, Errno> {
-        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender);
-        let mut written = ControlData::default();
-
-        if file.is_enabled((libc::SOL_IPV6, libc::IPV6_RECVPKTINFO)) {
-            // A `struct in6_pktinfo`.
-            let info = [&address.to_ipv6_mapped().octets()[..], &index.to_ne_bytes()].concat();
-            self.append_control_message(control, &mut written, (libc::SOL_IPV6, libc::IPV6_PKTINFO), &info)?;
-        }
-        if file.is_enabled((libc::SOL_IP, libc::IP_PKTINFO)) {
-            // A `struct in_pktinfo`, with the local and the destination address.
-            let info = [index.to_ne_bytes(), address.octets(), address.octets()].concat();
-            self.append_control_message(control, &mut written, (libc::SOL_IP, libc::IP_PKTINFO), &info)?;
-        }
-        Ok(written)
-    }
-
     /// Reads a signalfd. Waits in simulated time until a signal is pending, and then lets the kernel execute the read.
     async fn read_signals(&mut self, file: &OpenFile, call: Call, transfer: &Transfer) -> SyscallResult {
         /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
@@ -666,7 +397,7 @@ impl Thread {
                 } else if has_destination && socket.socket_type == libc::SOCK_DGRAM {
                     check_name(&name)?;
                     socket.check_can_send()?;
-                    let target = self.find_unix_socket(fd, socket, &name)?;
+                    let target = self.find_unix_socket(socket, &name)?;
                     self.retry_unix(file, &target, flags, |to| socket.write(bytes, &ancillary, Some(to)))
                         .await
                 } else {

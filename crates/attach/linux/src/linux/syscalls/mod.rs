@@ -5,6 +5,7 @@
 mod aio;
 mod arguments;
 mod children;
+mod control_messages;
 mod credentials;
 mod descriptor_links;
 mod descriptors;
@@ -17,6 +18,7 @@ mod processes;
 mod sockets;
 mod splice;
 mod time;
+mod transfer;
 mod unix_sockets;
 mod unsupported_calls;
 mod watches;
@@ -151,6 +153,7 @@ impl Thread {
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
         let registers = self.tracee.registers()?;
         self.registers = Some(registers);
+        self.is_at_syscall_entry.set(true);
         let syscall = Sysno::new(registers.orig_rax as usize);
         let args = syscall_args(&registers);
         let call = syscall.map(|number| Call {
@@ -247,9 +250,7 @@ impl Thread {
 
     /// Moves the thread to the end of its system call, unless it is there already.
     fn skip_syscall(&self) -> Result<(), SyscallError> {
-        // The kernel sets `rax` to this value on entry.
-        let is_at_entry = self.tracee.registers()?.rax as i64 == -i64::from(libc::ENOSYS);
-        if is_at_entry {
+        if self.is_at_syscall_entry.get() {
             self.execute(Sysno::getpid, &[]).map(drop)
         } else {
             Ok(())

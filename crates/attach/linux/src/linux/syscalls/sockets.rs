@@ -131,11 +131,11 @@ impl Thread {
         let file = self.socket_file(fd)?;
 
         match_call!(call, {
-            bind(_fd: Fd, address: Ptr, length: u32) => {
+            bind(fd: Fd, address: Ptr, length: u32) => {
                 let name = self.read_name(address, length)?;
                 match &file.object {
                     Object::Tcp(_) | Object::Udp(_) => self.bind_ip(&file, &name)?,
-                    Object::Unix(socket) => self.bind_unix(call, socket, &name)?,
+                    Object::Unix(socket) => self.bind_unix(fd, socket, &name)?,
                     // A netlink socket binds to subscribe to changes of the interfaces, which never change.
                     _ => {}
                 }
@@ -271,7 +271,7 @@ impl Thread {
             Object::Unix(socket) if disconnects && socket.socket_type == libc::SOCK_DGRAM => socket.disconnect(),
             Object::Unix(socket) => {
                 self.name_for_credentials(fd, socket)?;
-                let target = self.find_unix_socket(fd, socket, &name)?;
+                let target = self.find_unix_socket(socket, &name)?;
                 self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await?;
             }
             _ => {}

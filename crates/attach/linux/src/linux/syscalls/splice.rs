@@ -263,7 +263,9 @@ impl Thread {
             End::Simulated(file) => {
                 let flags = source.wait_flags(request.flags);
                 let peek = || file.object.read(max_bytes, ReadMode::Peek);
-                Ok(self.retry(file, SO_RCVTIMEO, flags, peek).await?.bytes)
+                let mut bytes = self.retry(file, SO_RCVTIMEO, flags, peek).await?.bytes;
+                bytes.truncate(max_bytes);
+                Ok(bytes)
             }
             End::Kernel { file, offset, .. } => {
                 let mut bytes = vec![0; max_bytes];

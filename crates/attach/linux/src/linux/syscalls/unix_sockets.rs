@@ -1,7 +1,7 @@
 //! The names of Unix sockets, and the descriptors and credentials that their messages carry.
 
-use super::files::proc_entry;
-use super::{Call, Fd, Ptr, decode};
+use super::control_messages::{CONTROL_HEADER_BYTES, ControlBuffer, ControlData};
+use super::{Fd, Ptr};
 use crate::error::cannot;
 use crate::linux::descriptor::{Object, OpenFile, PassedFile};
 use crate::linux::thread::{SyscallError, Thread};
@@ -9,41 +9,17 @@ use crate::linux::unix::{Ancillary, SenderIds, SocketName, UNNAMED, UnixSocket};
 use nix::errno::Errno;
 use nix::libc;
 use rustix::net::{self, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix};
+use std::ffi::OsStr;
 use std::mem::MaybeUninit;
 use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
 use std::rc::{Rc, Weak};
 use syscalls::Sysno;
 
-/// The size of `struct cmsghdr`.
-pub(super) const CONTROL_HEADER_BYTES: u64 = 16;
 /// The largest number of descriptors in a message (`SCM_MAX_FD`).
 const MAX_PASSED_FILES: usize = 253;
 /// The size of the field that begins a `sockaddr_un`.
 const FAMILY_BYTES: usize = 2;
-
-/// The memory of a program that holds the control data of a message.
-#[derive(Clone, Copy, Default)]
-pub(super) struct ControlBuffer {
-    pub address: Ptr,
-    pub length: u64,
-}
-
-impl ControlBuffer {
-    /// Returns the part of the buffer that follows its first `bytes`.
-    pub(super) fn after(self, bytes: u64) -> ControlBuffer {
-        ControlBuffer {
-            address: self.address + bytes,
-            length: self.length - bytes,
-        }
-    }
-}
-
-/// The control data that a program has received.
-#[derive(Default)]
-pub(super) struct ControlData {
-    pub length: u64,
-    pub is_truncated: bool,
-}
 
 /// Fails unless `name` is a `sockaddr_un` with a path or an abstract name.
 pub(super) fn check_name(name: &[u8]) -> Result<(), Errno> {
@@ -55,76 +31,93 @@ pub(super) fn check_name(name: &[u8]) -> Result<(), Errno> {
     }
 }
 
-/// Returns a `sockaddr_un` with the family of `address`, which ends directly after the null-terminated `path`.
-fn with_path(address: &[u8], path: &[u8]) -> Vec<u8> {
-    [&address[..FAMILY_BYTES], path, &[0]].concat()
+fn abstract_name(socket: &UnixSocket<PassedFile>, name: &[u8]) -> SocketName {
+    SocketName::Abstract {
+        name: name.to_vec(),
+        socket_type: socket.socket_type,
+    }
 }
 
-/// Returns the path in a `sockaddr_un`, unless the name is abstract or missing.
-fn path_of(address: &[u8]) -> Option<String> {
-    let path = address
-        .get(FAMILY_BYTES..)?
-        .split(|byte| *byte == 0)
-        .next()
-        .filter(|path| !path.is_empty())?;
-    Some(String::from_utf8_lossy(path).into_owned())
+/// Returns the path in a valid `sockaddr_un`, with a terminating null byte, unless the name is abstract.
+fn path_of(name: &[u8]) -> Option<Vec<u8>> {
+    let path = name[FAMILY_BYTES..].split(|byte| *byte == 0).next()?;
+    if path.is_empty() {
+        None
+    } else {
+        Some([path, &[0]].concat())
+    }
 }
 
 impl Thread {
-    /// Binds a socket to the `sockaddr_un` `name`, which the program has passed to `call`.
-    pub(super) fn bind_unix(
-        &self,
-        call: Call,
-        socket: &UnixSocket<PassedFile>,
-        name: &[u8],
-    ) -> Result<(), SyscallError> {
-        decode!(call, fd: Fd);
+    /// Binds the socket `fd` to the `sockaddr_un` `name`.
+    pub(super) fn bind_unix(&self, fd: Fd, socket: &UnixSocket<PassedFile>, name: &[u8]) -> Result<(), SyscallError> {
         let asks_for_any_name = name == UNNAMED;
         if asks_for_any_name {
             return Ok(self.name_automatically(fd, socket)?);
         }
 
         check_name(name)?;
-        if let Some(path) = path_of(name) {
-            if socket.has_name() {
-                let find = |path| self.execute(Sysno::access, &[path, libc::F_OK as u64]);
-                return Err(match self.with_scratch(format!("{path}\0").as_bytes(), find) {
-                    Ok(_) => Errno::EADDRINUSE.into(),
-                    Err(SyscallError::Errno(_)) => Errno::EINVAL.into(),
-                    Err(error) => error,
-                });
-            }
-
-            // The kernel binds the placeholder, which creates the file. That of a pair would reject all other sockets.
-            let placeholder = self.process.leader.copy_descriptor(fd)?;
-            net::connect_unspec(&placeholder).map_err(cannot("disconnect a socket"))?;
-            self.execute_call(call)?;
-            // Give the path the form in which `find_unix_socket` looks it up.
-            return Ok(self.register_name(fd, socket, with_path(name, path.as_bytes()))?);
-        }
-
+        let Some(path) = path_of(name) else {
+            return Ok(self.bind_abstract(fd, socket, name.to_vec())?);
+        };
         if socket.has_name() {
-            return Err(Errno::EINVAL.into());
+            return Err(match self.find_socket_file(&path) {
+                Ok(_) => Errno::EADDRINUSE.into(),
+                Err(SyscallError::Errno(_)) => Errno::EINVAL.into(),
+                Err(error) => error,
+            });
         }
-        if self.socket_named(socket, name).is_some() {
-            return Err(Errno::EADDRINUSE.into());
-        }
-        Ok(self.register_name(fd, socket, name.to_vec())?)
+
+        let mode = libc::S_IFSOCK | 0o777;
+        match self.with_scratch(&path, |path| self.execute(Sysno::mknod, &[path, mode.into()])) {
+            Err(SyscallError::Errno(Errno::EEXIST)) => return Err(Errno::EADDRINUSE.into()),
+            result => result?,
+        };
+        let key = self.find_socket_file(&path)?;
+        Ok(self.register_name(fd, socket, key, [&UNNAMED, &path[..]].concat())?)
     }
 
-    /// Makes the socket `fd` reachable at a `sockaddr_un`.
-    fn register_name(&self, fd: Fd, socket: &UnixSocket<PassedFile>, name: Vec<u8>) -> Result<(), Errno> {
+    fn bind_abstract(&self, fd: Fd, socket: &UnixSocket<PassedFile>, name: Vec<u8>) -> Result<(), Errno> {
+        let key = abstract_name(socket, &name);
+        if socket.has_name() {
+            return Err(Errno::EINVAL);
+        }
+        if self.socket_named(&key).is_some() {
+            return Err(Errno::EADDRINUSE);
+        }
+        self.register_name(fd, socket, key, name)
+    }
+
+    /// Identifies the file at a null-terminated path. Only the thread itself can resolve a path on the simulated disk.
+    fn find_socket_file(&self, path: &[u8]) -> Result<SocketName, SyscallError> {
+        const STATUS_BYTES: usize = size_of::<libc::stat>();
+
+        let status_and_path = [&[0; STATUS_BYTES], path].concat();
+        self.with_scratch(&status_and_path, |status| {
+            self.execute(Sysno::stat, &[status + STATUS_BYTES as u64, status])?;
+            let [device, inode] = self.tracee.read(status)?;
+            Ok(SocketName::File { device, inode })
+        })
+    }
+
+    /// Gives the socket `fd` the `sockaddr_un` `name`, and lets others find it.
+    fn register_name(
+        &self,
+        fd: Fd,
+        socket: &UnixSocket<PassedFile>,
+        key: SocketName,
+        name: Vec<u8>,
+    ) -> Result<(), Errno> {
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
-        let key = SocketName::new(&name, socket.socket_type);
-        self.machine.unix_sockets.borrow_mut().insert(key, Rc::downgrade(&file));
+        let mut sockets = self.machine.unix_sockets.borrow_mut();
+        sockets.retain(|_, file| file.strong_count() > 0);
+        sockets.insert(key, Rc::downgrade(&file));
         socket.set_address(name);
         Ok(())
     }
 
-    /// Returns the open socket that has registered `name`, as `socket` sees that name.
-    fn socket_named(&self, socket: &UnixSocket<PassedFile>, name: &[u8]) -> Option<Rc<OpenFile>> {
-        let key = SocketName::new(name, socket.socket_type);
-        self.machine.unix_sockets.borrow().get(&key)?.upgrade()
+    fn socket_named(&self, key: &SocketName) -> Option<Rc<OpenFile>> {
+        self.machine.unix_sockets.borrow().get(key)?.upgrade()
     }
 
     /// Gives the socket `fd` an abstract name, unless it has a name. The kernel would choose a random one.
@@ -132,8 +125,9 @@ impl Thread {
         if socket.has_name() {
             return Ok(());
         }
-        let name = format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?);
-        self.register_name(fd, socket, [&UNNAMED, name.as_bytes()].concat())
+        let text = format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?);
+        let name = [&UNNAMED, text.as_bytes()].concat();
+        self.register_name(fd, socket, abstract_name(socket, &name), name)
     }
 
     /// Gives a name to a socket with `SO_PASSCRED` that has none, as Linux does before it connects or sends a datagram.
@@ -144,37 +138,22 @@ impl Thread {
         Ok(())
     }
 
-    /// Returns the socket that the socket `fd` reaches at a `sockaddr_un`. No service of the real machine is reachable.
+    /// Returns the socket that `socket` reaches at a `sockaddr_un`. No service of the real machine is reachable.
     pub(super) fn find_unix_socket(
         &self,
-        fd: Fd,
         socket: &UnixSocket<PassedFile>,
         name: &[u8],
     ) -> Result<Weak<OpenFile>, SyscallError> {
         check_name(name)?;
-        let mut name = name.to_vec();
-        if let Some(path) = path_of(&name) {
-            if path.starts_with('/') && !self.machine.sandbox.is_writable(path.as_ref()) {
-                return Err(Errno::ENOENT.into());
-            }
+        let is_hidden =
+            |path: &[u8]| path.starts_with(b"/") && !self.machine.sandbox.is_writable(OsStr::from_bytes(path).as_ref());
+        let key = match path_of(name) {
+            Some(path) if is_hidden(&path) => return Err(Errno::ENOENT.into()),
+            Some(path) => self.find_socket_file(&path)?,
+            None => abstract_name(socket, name),
+        };
 
-            // Only the kernel can resolve a path. Briefly connect the placeholder, which is the real socket behind
-            // `fd`, to learn the path under which its peer was bound.
-            self.with_scratch(&name, |address| {
-                self.execute(Sysno::connect, &[fd as u64, address, name.len() as u64])
-            })?;
-            let placeholder = self.process.leader.copy_descriptor(fd)?;
-            let peer = match net::getpeername(&placeholder) {
-                Ok(Some(peer)) => SocketAddrUnix::try_from(peer).ok(),
-                Ok(None) | Err(_) => None,
-            };
-            net::connect_unspec(&placeholder).map_err(cannot("disconnect a socket"))?;
-
-            let bound_path = peer.as_ref().and_then(SocketAddrUnix::path_bytes);
-            name = with_path(&name, bound_path.unwrap_or_default());
-        }
-
-        let target = self.socket_named(socket, &name).ok_or(Errno::ECONNREFUSED)?;
+        let target = self.socket_named(&key).ok_or(Errno::ECONNREFUSED)?;
         Ok(Rc::downgrade(&target))
     }
 
@@ -320,12 +299,7 @@ impl Thread {
         net::connect_unspec(&placeholder)?;
         // This changes nothing if the placeholder has a name.
         net::bind(&placeholder, &SocketAddrUnix::new_unnamed())?;
-
-        let mut address = SocketAddrUnix::try_from(net::getsockname(&placeholder)?)?;
-        if let Some(path) = address.path_bytes() {
-            let entry = proc_entry(libc::AT_FDCWD, &String::from_utf8_lossy(path));
-            address = SocketAddrUnix::new(self.tracee.proc_path(&entry))?;
-        }
+        let address = net::getsockname(&placeholder)?;
 
         let descriptors: Vec<_> = files.iter().map(|(file, _)| file.as_fd()).collect();
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_PASSED_FILES))];
