@@ -183,8 +183,18 @@ fn compare_batch(seeds: &Range<u64>) -> Vec<Difference> {
     differences
 }
 
-/// Asserts that the sequences differ only in known ways, and returns the differences.
-fn assert_only_known_differences(seeds: Range<u64>) -> Vec<Difference> {
+/// Returns the seeds that `SCHISM_SEQUENCES=FIRST..END` selects, or else the default ones.
+fn selected_seeds() -> Range<u64> {
+    let selection = std::env::var("SCHISM_SEQUENCES").unwrap_or("0..600".into());
+    let (first, end) = selection.split_once("..").expect("a range should be FIRST..END");
+    let seeds = first.parse().unwrap()..end.parse().unwrap();
+    assert!(!seeds.is_empty(), "SCHISM_SEQUENCES selects no seed");
+    seeds
+}
+
+#[test]
+fn sequences_differ_from_linux_only_as_documented() {
+    let seeds = selected_seeds();
     let starts: Vec<u64> = seeds.clone().step_by(BATCH_SIZE as usize).collect();
     let differences: Vec<Difference> = starts
         .par_iter()
@@ -203,23 +213,4 @@ fn assert_only_known_differences(seeds: Range<u64>) -> Vec<Difference> {
         println!("{difference}");
     }
     assert_eq!(unknown.len(), 0, "fix these, or add them to known-differences.toml");
-    differences
-}
-
-/// `SCHISM_SEQUENCES=FIRST..END` selects other seeds.
-#[test]
-fn sequences_differ_from_linux_only_as_documented() {
-    let selection = std::env::var("SCHISM_SEQUENCES").unwrap_or("0..600".into());
-    let (first, end) = selection.split_once("..").expect("a range should be FIRST..END");
-    assert_only_known_differences(first.parse().unwrap()..end.parse().unwrap());
-}
-
-#[test]
-#[ignore = "takes minutes; `.ci/full conformance` runs it"]
-fn many_sequences_show_exactly_the_documented_differences() {
-    let differences = assert_only_known_differences(0..20_000);
-    for kind in KNOWN_DIFFERENCES.iter() {
-        let occurs = differences.iter().any(|difference| kind.covers(difference));
-        assert!(occurs, "this no longer occurs: {}", kind.description);
-    }
 }

@@ -204,6 +204,11 @@ impl TcpSocket {
         }
     }
 
+    /// Returns `true` if the connection has failed, and all its data has been read.
+    pub(super) fn would_read_fail(&self) -> bool {
+        self.poll(Waker::noop()).contains(PollFlags::POLLERR) && self.with_stream(Stream::unread_bytes) == Ok(0)
+    }
+
     pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Vec<u8>, Errno> {
         // Even a call without a buffer waits for data.
         if max_bytes == 0 {

@@ -552,13 +552,15 @@ impl<F: Clone> UnixSocket<F> {
 
 impl<F> Drop for UnixSocket<F> {
     fn drop(&mut self) {
-        let unread = self.inbox.messages.take();
+        // The messages may hold files, which must be closed although the peer keeps the inbox.
+        self.inbox.messages.take();
         self.inbox.is_dropped.set(true);
         self.inbox.close();
         if self.socket_type != SOCK_DGRAM
             && let Some(peer) = self.peer.get_mut()
         {
-            peer.is_reset.set(!unread.is_empty() || self.inbox.awaits_accept.get());
+            peer.is_reset
+                .set(self.inbox.unread_bytes.get() > 0 || self.inbox.awaits_accept.get());
             peer.close();
         }
     }

@@ -421,23 +421,18 @@ def socketpair(draw):
 @call(49, SOMETIMES)
 def bind(draw):
     fd = draw.fd(SOCKETS)
-    return fd, draw.sockaddr(fd)
+    name = draw.sockaddr(fd)
+    draw.on_success = lambda _: draw.objects.bindings.add((fd.text, name.text))
+    return fd, name
 
 
 @call(42, OFTEN, may_wait=True)
 def connect(draw):
     fd = draw.fd(SOCKETS)
     peer = draw.sockaddr(fd)
-    if draw.kind(fd) in TCP and peer.text == bound_name(draw, fd):
+    if draw.kind(fd) in TCP and (fd.text, peer.text) in draw.objects.bindings:
         raise MissingObject  # Linux would connect the socket to itself.
     return fd, peer
-
-
-def bound_name(draw, fd):
-    """Returns A or B if a TCP socket has that port."""
-    sockaddr = memory(bytes(128))
-    LIBC.getsockname(*fd.words, sockaddr, ctypes.byref(ctypes.c_int(128)))
-    return draw.objects.describe_sockaddr(sockaddr.raw).split(":")[-1]
 
 
 @call(50, SOMETIMES)

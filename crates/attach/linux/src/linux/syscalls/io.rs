@@ -178,7 +178,11 @@ impl Thread {
         let mut received = Received::default();
         loop {
             let capacity = transfer.length();
-            let read = || file.object.read(capacity, mode);
+            let read = || match &file.object {
+                // After a partial read, the error is left for the next call.
+                Object::Tcp(socket) if received.length > 0 && socket.would_read_fail() => Ok(Vec::new().into()),
+                object => object.read(capacity, mode),
+            };
             let message = match self.retry_until_shut_down(file, transfer.flags, read).await {
                 // After a partial read, the call returns the data instead of the error.
                 Err(error) if error.is_reported_to_program() && received.length > 0 => break,
