@@ -29,7 +29,7 @@ fn each_bug_is_found() {
 
     for (test, evidence) in [
         ("rejects_torn_tail", "corrupt"),
-        ("deduplicates_on_arrival_only", "twice"),
+        ("deduplicates_on_arrival_only", "took effect twice"),
     ] {
         let report = failing::failure(test);
         assert!(report.contains(evidence), "{report}");
