@@ -89,8 +89,10 @@ fn write_without_a_majority_is_first_unknown_and_then_refused() {
     assert_eq!(request(port, "GET /kv/unknown", "").status, 503);
     assert_exits(&mut kv(&cluster.peers(), "put refused 1 --timeout 0s"), 69);
 
-    // Only the old leader has the entry, so only it can be elected.
+    // Only the old leader has the entry, so only it can lead. It may serve a read before it has committed that entry, but
+    // it cannot acknowledge a later write.
     cluster.start(follower, &[]);
+    assert_eq!(cluster.request("PUT /kv/later", "1").status, 204);
     assert_eq!(cluster.request("GET /kv/unknown", "").status, 200);
     assert_eq!(cluster.request("GET /kv/refused", "").status, 404);
 }
