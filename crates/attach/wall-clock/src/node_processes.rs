@@ -1,7 +1,7 @@
 //! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults.
 
-use super::data_mount::{DATA_ROOT, spawn_with_data_at};
 use super::network_namespaces::NetworkNamespaces;
+use super::node_mounts::{DATA_ROOT, create_run_dir, spawn_with_mounts};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use schism_linux::{describe_exit, error_line};
@@ -55,13 +55,14 @@ pub(crate) struct NodeProcesses {
 }
 
 impl NodeProcesses {
-    /// Creates a node without starting its processes.
+    /// Creates a node without starting its processes. `software` has the paths that its `/run` must not hide.
     ///
     /// # Errors
     /// Returns an error if the node's files cannot be written.
-    pub(crate) fn new(host: HostId, specs: Vec<ExpandedProgram>) -> io::Result<NodeProcesses> {
+    pub(crate) fn new(host: HostId, specs: Vec<ExpandedProgram>, software: &[PathBuf]) -> io::Result<NodeProcesses> {
         let data_dir = PathBuf::from(data_dir(host));
         fs::create_dir_all(&data_dir)?;
+        create_run_dir(&data_dir, software)?;
         for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
             fs::write(data_dir.join(name), text)?;
         }
@@ -183,17 +184,10 @@ pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Res
     use std::os::unix::process::CommandExt;
 
     let mut command = Command::new(&spec.command[0]);
-    command
-        .args(&spec.command[1..])
-        .envs(&spec.env)
-        .current_dir(dir)
-        .process_group(0);
+    command.args(&spec.command[1..]).envs(&spec.env).process_group(0);
     command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
 
-    match &spec.data_dir {
-        Some(path) => spawn_with_data_at(&mut command, dir, Path::new(path)),
-        None => command.spawn(),
-    }
+    spawn_with_mounts(&mut command, dir, spec.data_dir.as_deref().map(Path::new))
 }
 
 /// Returns the text of a file, or an empty string if it cannot be read.

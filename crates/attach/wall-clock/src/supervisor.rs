@@ -3,9 +3,9 @@
 //! The supervisor is the first process in its PID namespace. When the supervisor exits for any reason, the kernel
 //! therefore kills all other processes of the run.
 
-use super::data_mount::DATA_ROOT;
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
+use super::node_mounts::DATA_ROOT;
 use super::node_processes::{NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::real_hosts::RealHosts;
@@ -35,7 +35,7 @@ use schism_trace::{Event, HostId};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::io::{self, BufRead, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -227,10 +227,14 @@ fn spawn_router_thread(router: Arc<PacketRouter>) {
 
 /// Prepares each node without starting its processes.
 fn create_nodes(spec: &SystemSpec, layout: &ClusterLayout, plan: &RunPlan) -> Result<Vec<NodeProcesses>, RealRunError> {
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let mut software: Vec<PathBuf> = std::env::split_paths(&search_path).collect();
+    software.extend(spec.path.clone());
+
     let mut nodes = Vec::new();
     for node in plan.spec.topology.node_ids() {
-        let processes = NodeProcesses::new(node, expand_programs(spec, layout, node))
-            .map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))?;
+        let processes = NodeProcesses::new(node, expand_programs(spec, layout, node), &software)
+            .map_err(|error| RealRunError::Node(format!("cannot create the directories of {node}: {error}")))?;
         nodes.push(processes);
     }
     Ok(nodes)

@@ -100,6 +100,30 @@ fn partition_exposes_local_reads() {
     assert!(page.contains("bug=local-reads"));
 }
 
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn each_node_has_its_own_run_directory() {
+    const LOCK: &str = "/run/lock/schism-test";
+    let dir = scenario_dir();
+    let (without_faults, _) = PARTITION.split_once("[[faults]]").unwrap();
+    std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
+
+    // Each node creates the same directory, and a step of the set-up then finds it.
+    let setup = format!(
+        r#"
+        [[setup]]
+        command = ["mkdir", "{LOCK}"]
+        before_start = true
+        [[setup]]
+        command = ["rmdir", "{LOCK}"]
+        "#
+    );
+    let system = dir.path().join("system.toml");
+    std::fs::write(&system, std::fs::read_to_string(&system).unwrap() + &setup).unwrap();
+
+    assert_prints(&dir, "real calm.toml --system system.toml", exit::OK, "pass");
+}
+
 /// The history is checked in another process than that of the clients.
 #[test]
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
