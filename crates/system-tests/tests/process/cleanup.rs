@@ -2,6 +2,8 @@
 
 use crate::simulation::{Executable, Run, assert_passes, descendants, rerun, rerun_argument, stdout};
 use nix::libc::{SIGABRT, SIGKILL};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -25,6 +27,14 @@ pub(crate) fn entries(dir: &str) -> Vec<PathBuf> {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect()
+}
+
+/// Returns whether every thread of a process has exited. Reaping an orphan is the task of the machine's first process.
+pub(crate) fn has_ended(pid: Pid) -> bool {
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else {
+        return true;
+    };
+    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
 }
 
 /// The numbers of the things that a run could leak in this process.
@@ -116,6 +126,8 @@ fn run_until_killed(program: &str) {
 
 #[test]
 fn processes_die_with_the_simulator() {
+    const TEST: &str = "cleanup::processes_die_with_the_simulator";
+
     // The test starts itself again, and that process is the simulator.
     if let Some(path) = rerun_argument() {
         return run_until_killed(&path);
@@ -124,24 +136,46 @@ fn processes_die_with_the_simulator() {
     let program = Executable::compile("limits.c", &[]);
     let has_overflowed = |output: &Output| String::from_utf8_lossy(&output.stderr).contains("has overflowed its stack");
 
-    let killed = assert_no_process_survives(&program, |simulator| simulator.kill().unwrap());
+    let killed = assert_no_process_survives(TEST, &program, |simulator| simulator.kill().unwrap());
     assert!(!has_overflowed(&killed));
     assert_eq!(killed.status.signal(), Some(SIGKILL));
 
     // At the end of its input, the simulator overflows its stack. Its handler of `SIGSEGV` must pass that on to Rust's.
-    let crashed = assert_no_process_survives(&program, |simulator| drop(simulator.stdin.take()));
+    let crashed = assert_no_process_survives(TEST, &program, |simulator| drop(simulator.stdin.take()));
     assert!(has_overflowed(&crashed));
     assert_eq!(crashed.status.signal(), Some(SIGABRT));
 }
 
-/// Starts a simulator that runs `program`, ends it with `terminate`, and asserts that its processes end too. Returns
-/// the output of the simulator.
-fn assert_no_process_survives(program: &Executable, terminate: fn(&mut Child)) -> Output {
-    let mut command = rerun(
-        &["prlimit", "--core=0"],
-        "cleanup::processes_die_with_the_simulator",
-        &program.path(),
-    );
+#[test]
+fn simulator_dies_while_it_waits_for_its_own_disk() {
+    const TEST: &str = "cleanup::simulator_dies_while_it_waits_for_its_own_disk";
+    // The signal must arrive while the disk handles a request, so each case is repeated.
+    const REPETITIONS: usize = 10;
+
+    if let Some(path) = rerun_argument() {
+        let run = Run {
+            has_simulated_disk: true,
+            on_line: |_, line| println!("\n{line}"),
+            ..Run::new(&[&path, "splice"])
+        };
+        panic!("the program has ended: {}", run.output());
+    }
+
+    let program = Executable::compile("limits.c", &[]);
+    for signal in [Signal::SIGKILL, Signal::SIGQUIT, Signal::SIGABRT].repeat(REPETITIONS) {
+        let output = assert_no_process_survives(TEST, &program, |simulator| {
+            std::thread::sleep(Duration::from_millis(10));
+            kill(Pid::from_raw(simulator.id() as i32), signal).unwrap();
+        });
+        assert_eq!(output.status.signal(), Some(signal as i32));
+    }
+}
+
+/// Runs `test` again as a simulator of `program`, ends it with `terminate`, and asserts that its processes end too.
+/// Returns the output of the simulator.
+fn assert_no_process_survives(test: &str, program: &Executable, terminate: impl Fn(&mut Child)) -> Output {
+    // A shell makes its background jobs ignore `SIGQUIT`.
+    let mut command = rerun(&["--default-signal", "prlimit", "--core=0"], test, &program.path());
     let mut simulator = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -153,9 +187,11 @@ fn assert_no_process_survives(program: &Executable, terminate: fn(&mut Child)) -
     assert!(lines.any(|line| line.unwrap() == "ready"));
     let threads = entries(&format!("/proc/{}/task", simulator.id()));
     let processes: Vec<PathBuf> = threads.iter().flat_map(|thread| descendants(thread)).collect();
+    // These are the sandbox's first process, the program and its child.
     assert_eq!(processes.len(), 3);
 
     terminate(&mut simulator);
+    assert_eventually(|| has_ended(Pid::from_raw(simulator.id() as i32)));
     let output = simulator.wait_with_output().unwrap();
 
     // A zombie has no executable. Reaping it is the task of the machine's first process.

@@ -1,6 +1,6 @@
 //! Services in the test's own process that have changed a shared mapping of a file in their data directory.
 
-use crate::cleanup::{assert_eventually, entries};
+use crate::cleanup::{assert_eventually, entries, has_ended};
 use crate::simulation::rerun_argument;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
@@ -108,14 +108,6 @@ fn has_mount_below(dir: &Path) -> bool {
     let threads = processes.flat_map(|process| fs::read_dir(process.join("task")).into_iter().flatten().flatten());
     let mut tables = threads.filter_map(|thread| fs::read_to_string(thread.path().join("mountinfo")).ok());
     tables.any(|table| table.contains(dir))
-}
-
-/// Returns whether every thread of a process has exited. Reaping an orphan is the task of the machine's first process.
-fn has_ended(pid: Pid) -> bool {
-    let Ok(status) = fs::read_to_string(format!("/proc/{pid}/status")) else {
-        return true;
-    };
-    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
 }
 
 /// Starts [`endless`] in a new process group, with its mounts below `dir`.

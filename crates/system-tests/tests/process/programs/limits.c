@@ -1,4 +1,5 @@
-// Does something that cannot be simulated, which the argument names.
+// Runs forever, or does something that cannot be simulated. The argument says which.
+#define _GNU_SOURCE
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
@@ -18,6 +19,18 @@ static void leave_in_socket(int fd) {
     if (sendmsg(sockets[0], &message, 0) != 1) _exit(1);
 }
 
+// The simulator performs these copies, so it keeps waiting for its own disk.
+static void splice_forever(int file) {
+    static char bytes[1 << 16];
+    int ends[2];
+    pipe(ends);
+    for (;;) {
+        off_t offset = 0;
+        write(ends[1], bytes, sizeof bytes);
+        if (splice(ends[0], NULL, file, &offset, sizeof bytes, 0) <= 0) _exit(1);
+    }
+}
+
 int main(int count, char **args) {
     pthread_t thread;
     pthread_create(&thread, NULL, idle, NULL);
@@ -29,5 +42,6 @@ int main(int count, char **args) {
     write(file, "x", 1);
     leave_in_socket(file);
     write(1, "ready\n", 6);
+    if (!strcmp(args[1], "splice")) splice_forever(file);
     for (;;) usleep(10000), kill(getpid(), 0);
 }

@@ -14,6 +14,7 @@ use crate::files::file_system::{InodeId, SimFileSystem};
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{close, read, write};
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
@@ -83,7 +84,12 @@ pub(super) fn serve(disk: Arc<Mutex<ServedDisk>>, device: File, simulation_threa
 /// The simulator can hold descriptors of their files, which it closes if it is killed. It then waits for the server, and
 /// only closing the device ends that wait. The thread therefore keeps the device in a descriptor table of its own, which
 /// is closed when it exits.
+///
+/// A core dump would stop the thread before that, and then wait forever for the simulator's request. This process therefore
+/// becomes non-dumpable. A limit of 0 on the size of core files is not enough, because Linux checks that after the wait.
 pub(super) fn serve_in_tracer(disk: Arc<Mutex<ServedDisk>>, device: File) -> io::Result<()> {
+    set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+
     let descriptor = device.as_raw_fd();
     let (sender, unshared) = channel();
     std::thread::spawn(move || {
