@@ -8,7 +8,6 @@ use nix::errno::Errno;
 use nix::poll::PollFlags;
 use schism_sim::net;
 use schism_sim::network::stream::Readiness;
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Waker;
@@ -24,8 +23,6 @@ type Datagram = (Vec<u8>, SocketAddr);
 pub(super) struct UdpSocket {
     bound: Option<BoundSocket>,
     receive_buffer_bytes: Option<usize>,
-    /// The datagrams that arrived before the peer last changed. The simulated socket would filter them by the new one.
-    accepted: VecDeque<Datagram>,
     /// Whether the socket was bound by its first use, and not by the program.
     is_bound_implicitly: bool,
     shut_down: ShutDown,
@@ -74,22 +71,11 @@ impl UdpSocket {
     }
 
     pub(super) fn connect(&mut self, peer: SocketAddr) -> Result<(), Errno> {
-        self.accept_arrived();
         complete(self.socket()?.connect(peer))
     }
 
-    fn accept_arrived(&mut self) {
-        let Some(BoundSocket { incoming, .. }) = &mut self.bound else {
-            return;
-        };
-        while let Some(Ok(_)) = incoming.peek() {
-            self.accepted.extend(incoming.take().and_then(Result::ok));
-        }
-    }
-
-    /// Forgets the peer. A socket that the program has not bound also loses its port.
+    /// Forgets the peer. A socket that the program has not bound also loses its port, with the unread datagrams.
     pub(super) fn disconnect(&mut self) {
-        self.accept_arrived();
         if std::mem::take(&mut self.is_bound_implicitly) {
             self.bound = None;
         } else if let Some(bound) = &self.bound {
@@ -143,14 +129,6 @@ impl UdpSocket {
             return Err(error);
         }
 
-        let accepted = match mode {
-            ReadMode::Peek => self.accepted.front().cloned(),
-            ReadMode::Consume => self.accepted.pop_front(),
-        };
-        if let Some(datagram) = accepted {
-            return Ok(datagram);
-        }
-
         let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
         let next = match mode {
             ReadMode::Peek => incoming.peek().cloned(),
@@ -161,9 +139,6 @@ impl UdpSocket {
 
     /// Returns the length of the first datagram, or 0.
     pub(super) fn unread_bytes(&mut self) -> usize {
-        if let Some((bytes, _)) = self.accepted.front() {
-            return bytes.len();
-        }
         match self.bound.as_mut().and_then(|bound| bound.incoming.peek()) {
             Some(Ok((bytes, _))) => bytes.len(),
             _ => 0,
@@ -188,7 +163,7 @@ impl UdpSocket {
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
         let events = socket_events(Readiness {
-            has_data: !self.accepted.is_empty(),
+            has_data: false,
             has_room: true,
             is_read_closed: self.shut_down.reads,
             is_write_closed: self.shut_down.writes,

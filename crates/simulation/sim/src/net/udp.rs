@@ -2,12 +2,10 @@
 
 use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
 use crate::host::{Host, current_host};
-use crate::mutex::lock;
 use crate::network::datagram_socket::DatagramSocket;
 use crate::network::ip_address::interface_address;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Mutex;
 
 /// The largest payload of a UDP datagram over IPv4.
 const MAX_PAYLOAD_BYTES: usize = 65_507;
@@ -20,7 +18,6 @@ pub struct UdpSocket {
     socket: DatagramSocket,
     /// The address that the socket is bound to.
     ip: IpAddr,
-    peer: Mutex<Option<SocketAddr>>,
 }
 
 impl std::fmt::Debug for UdpSocket {
@@ -45,7 +42,6 @@ impl UdpSocket {
             host,
             socket,
             ip: addr.ip(),
-            peer: Mutex::default(),
         })
     }
 
@@ -60,7 +56,7 @@ impl UdpSocket {
     /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         // Connecting selects the interface of a socket that is bound to all of them.
-        let ip = match *lock(&self.peer) {
+        let ip = match self.socket.peer() {
             Some(peer) if self.ip.is_unspecified() => interface_address(self.host.id(), peer.ip().is_loopback()),
             _ => self.ip,
         };
@@ -72,24 +68,24 @@ impl UdpSocket {
     /// # Errors
     /// Returns `NotConnected` if [`UdpSocket::connect`] has not been called.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        lock(&self.peer).ok_or_else(|| io::ErrorKind::NotConnected.into())
+        self.socket.peer().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// Sets the peer address for [`UdpSocket::send`], and limits [`UdpSocket::recv`] to datagrams from that address.
+    /// Sets the peer address for [`UdpSocket::send`], and drops the datagrams that later arrive from any other.
     ///
     /// # Errors
     /// Returns an error if the address cannot be resolved.
     pub async fn connect(&self, to: impl ToSocketAddrs) -> io::Result<()> {
         let to = to.to_socket_addr()?;
         let ip = interface_address(resolve_ip(&self.host, to.ip())?, uses_loopback(to.ip()));
-        *lock(&self.peer) = Some((ip, to.port()).into());
+        self.socket.set_peer(Some((ip, to.port()).into()));
         Ok(())
     }
 
     /// Undoes [`UdpSocket::connect`].
     #[doc(hidden)]
     pub fn disconnect(&self) {
-        *lock(&self.peer) = None;
+        self.socket.set_peer(None);
     }
 
     /// Sends a datagram to `to`. Success does not imply delivery.
@@ -111,7 +107,7 @@ impl UdpSocket {
         }
 
         self.socket.send_to(bytes, (host, to.port()), uses_loopback(to.ip()));
-        if *lock(&self.peer) == Some(to) {
+        if self.socket.peer() == Some(to) {
             self.socket.expect_refusal((host, to.port()), uses_loopback(to.ip()));
         }
 
@@ -132,21 +128,17 @@ impl UdpSocket {
     /// # Errors
     /// Returns `ConnectionRefused` if the socket is connected and has sent a datagram to a closed port.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        loop {
-            let datagram = tokio::select! {
-                biased;
-                () = self.socket.refusal() => return Err(io::ErrorKind::ConnectionRefused.into()),
-                datagram = self.socket.receive() => datagram,
-            };
-            let (host, port) = datagram.from;
-            let from = SocketAddr::new(interface_address(host, datagram.is_loopback), port);
+        let datagram = tokio::select! {
+            biased;
+            () = self.socket.refusal() => return Err(io::ErrorKind::ConnectionRefused.into()),
+            datagram = self.socket.receive() => datagram,
+        };
+        let (host, port) = datagram.from;
+        let from = SocketAddr::new(interface_address(host, datagram.is_loopback), port);
 
-            if lock(&self.peer).is_none_or(|peer| peer == from) {
-                let length = datagram.bytes.len().min(buffer.len());
-                buffer[..length].copy_from_slice(&datagram.bytes[..length]);
-                return Ok((length, from));
-            }
-        }
+        let length = datagram.bytes.len().min(buffer.len());
+        buffer[..length].copy_from_slice(&datagram.bytes[..length]);
+        Ok((length, from))
     }
 
     /// Receives a datagram from the connected peer.

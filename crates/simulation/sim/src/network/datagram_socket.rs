@@ -5,7 +5,6 @@
 
 pub use super::datagram_table::Datagram;
 use super::datagram_table::{AddressedDatagram, Mailbox};
-use super::ip_address::listens_on_interface;
 use super::link_model::DeliveryPolicy;
 use super::message::{MessageMeta, OutgoingMessage};
 use super::protocol_message::ProtocolMessage;
@@ -13,7 +12,7 @@ use super::sim_network::Network;
 use crate::mutex::lock;
 use schism_trace::{DropReason, HostId, MessageId, MessageKind};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// The default message kind of datagrams in traces and fault filters.
@@ -50,7 +49,7 @@ impl Network {
     pub(super) fn deliver_datagram(&self, addressed: &AddressedDatagram, meta: &MessageMeta) {
         let AddressedDatagram { port, datagram } = addressed;
         match lock(&self.datagrams).bound.get(&(meta.to, *port)) {
-            Some(mailbox) if listens_on_interface(mailbox.ip, datagram.is_loopback) && has_room(mailbox) => {
+            Some(mailbox) if mailbox.accepts(datagram.from, datagram.is_loopback) && has_room(mailbox) => {
                 lock(&mailbox.arrived).push_back((*meta, datagram.clone()));
                 mailbox.changed.notify_one();
             }
@@ -145,6 +144,16 @@ impl DatagramSocket {
         network.transmit(sent, DeliveryPolicy::Datagram, body);
     }
 
+    /// Returns the only address from which the socket receives, if it has one.
+    pub(crate) fn peer(&self) -> Option<SocketAddr> {
+        *lock(&self.mailbox.peer)
+    }
+
+    /// Drops the datagrams that arrive from now on, unless they come from `peer`. With `None`, all are received.
+    pub(crate) fn set_peer(&self, peer: Option<SocketAddr>) {
+        *lock(&self.mailbox.peer) = peer;
+    }
+
     /// Limits the memory for queued datagrams. Those that arrive while it is used up are dropped.
     pub(crate) fn set_capacity(&self, bytes: usize) {
         *lock(&self.mailbox.capacity_bytes) = Some(bytes);
@@ -154,7 +163,7 @@ impl DatagramSocket {
     pub(crate) fn expect_refusal(&self, (to, port): (HostId, u16), is_loopback: bool) {
         let network = &self.network;
         let mailbox = lock(&network.datagrams).bound.get(&(to, port)).cloned();
-        let is_port_open = mailbox.is_some_and(|mailbox| listens_on_interface(mailbox.ip, is_loopback));
+        let is_port_open = mailbox.is_some_and(|mailbox| mailbox.accepts((self.host, self.port), is_loopback));
         let is_reachable = network.has_power(to) && network.is_link_open(self.host, to);
 
         if is_reachable && !is_port_open {

@@ -1,10 +1,12 @@
 //! The bound datagram ports of a run and their receive queues.
 
+use super::ip_address::{interface_address, listens_on_interface};
 use super::message::MessageMeta;
+use crate::mutex::lock;
 use litemap::LiteMap;
 use schism_trace::{HostId, MessageId};
 use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -35,6 +37,8 @@ impl DatagramTable {
 pub(crate) struct Mailbox {
     /// The address that the socket is bound to.
     pub ip: IpAddr,
+    /// The address that the socket is connected to.
+    pub peer: Mutex<Option<SocketAddr>>,
     /// The datagrams in order of arrival.
     pub arrived: Mutex<VecDeque<(MessageMeta, Datagram)>>,
     pub changed: Notify,
@@ -48,11 +52,19 @@ impl Mailbox {
     pub(super) fn new(ip: IpAddr) -> Mailbox {
         Mailbox {
             ip,
+            peer: Mutex::default(),
             arrived: Mutex::default(),
             changed: Notify::new(),
             capacity_bytes: Mutex::default(),
             refused: Notify::new(),
         }
+    }
+
+    /// Returns whether the socket receives what this host and port send to it. A connected socket receives only from
+    /// its peer.
+    pub(super) fn accepts(&self, (host, port): (HostId, u16), is_loopback: bool) -> bool {
+        let sender = SocketAddr::new(interface_address(host, is_loopback), port);
+        listens_on_interface(self.ip, is_loopback) && lock(&self.peer).is_none_or(|peer| peer == sender)
     }
 }
 
