@@ -51,6 +51,23 @@ pub(super) enum Descriptor {
 pub(super) type PassedFile = (Rc<File>, Option<Descriptor>);
 pub(super) type Message = unix::Message<PassedFile>;
 
+/// The direction of a transfer.
+#[derive(Clone, Copy)]
+pub(super) enum Direction {
+    Read,
+    Write,
+}
+
+impl Direction {
+    /// Fails unless the access mode in these flags of open(2) permits this direction.
+    pub(super) fn check_access_mode(self, flags: i32) -> Result<(), Errno> {
+        match (self, flags & libc::O_ACCMODE) {
+            (Direction::Read, libc::O_WRONLY) | (Direction::Write, libc::O_RDONLY) => Err(Errno::EBADF),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// An open file description, which duplicated descriptors share.
 pub(super) struct OpenFile {
     pub object: Object,
@@ -88,6 +105,17 @@ impl OpenFile {
             _ => libc::O_RDWR,
         };
         access | self.status_flags.get()
+    }
+
+    /// Fails if the access mode or the kind of the file rules out transfers in `direction`.
+    pub(super) fn check_direction(&self, direction: Direction) -> Result<(), Errno> {
+        direction.check_access_mode(self.flags())?;
+        match (direction, &self.object) {
+            (_, Object::Epoll(_)) | (Direction::Write, Object::SignalFd(_) | Object::TimerFd { .. }) => {
+                Err(Errno::EINVAL)
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn set_flags(&self, flags: i32) {
@@ -180,24 +208,6 @@ pub(super) enum Object {
 }
 
 impl Object {
-    /// Fails if this kind of file cannot be read.
-    pub(super) fn check_readable(&self) -> Result<(), Errno> {
-        match self {
-            Object::PipeWriter(_) | Object::Output(_) => Err(Errno::EBADF),
-            Object::Epoll(_) => Err(Errno::EINVAL),
-            _ => Ok(()),
-        }
-    }
-
-    /// Fails if this kind of file cannot be written.
-    pub(super) fn check_writable(&self) -> Result<(), Errno> {
-        match self {
-            Object::PipeReader(_) | Object::Inotify(_) => Err(Errno::EBADF),
-            Object::Epoll(_) | Object::SignalFd(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
-            _ => Ok(()),
-        }
-    }
-
     /// Reads without blocking. A datagram is returned whole.
     pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Message, Errno> {
         let bytes = match self {

@@ -9,7 +9,7 @@ use nix::poll::PollFlags;
 use schism_sim::network::stream::Readiness;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::task::Waker;
 
 /// The number of unread bytes at which writes block (`net.core.wmem_default`).
@@ -97,8 +97,9 @@ struct Inbox<F> {
     is_closed: Cell<bool>,
     /// Whether the socket no longer exists.
     is_dropped: Cell<bool>,
-    /// The peer of a connected datagram socket, which is the only socket that may send to it.
-    only_sender: RefCell<Option<Weak<Inbox<F>>>>,
+    /// The socket that this one is connected to, which is the only one that may send to it. Dropping the socket clears
+    /// this, so that two peers do not keep each other alive.
+    peer: RefCell<Option<Rc<Inbox<F>>>>,
     /// Whether the peer has closed its socket without reading everything.
     is_reset: Cell<bool>,
     /// The socket's `sockaddr`.
@@ -120,7 +121,7 @@ impl<F> Inbox<F> {
             unread_bytes: Cell::new(0),
             is_closed: Cell::new(false),
             is_dropped: Cell::new(false),
-            only_sender: RefCell::default(),
+            peer: RefCell::default(),
             is_reset: Cell::new(false),
             address: RefCell::new(UNNAMED.to_vec()),
             owner,
@@ -143,14 +144,17 @@ impl<F> Inbox<F> {
         self.writers.notify();
     }
 
+    fn peer(&self) -> Option<Rc<Inbox<F>>> {
+        self.peer.borrow().clone()
+    }
+
     fn is_connected_to(&self, other: &Rc<Inbox<F>>) -> bool {
-        let peer = self.only_sender.borrow();
-        peer.as_ref().is_some_and(|peer| peer.ptr_eq(&Rc::downgrade(other)))
+        self.peer().is_some_and(|peer| Rc::ptr_eq(&peer, other))
     }
 
     /// Fails if this socket is connected to one other than `sender`.
     fn check_sender(&self, sender: &Rc<Inbox<F>>) -> Result<(), Errno> {
-        if self.only_sender.borrow().is_none() || self.is_connected_to(sender) {
+        if self.peer().is_none() || self.is_connected_to(sender) {
             Ok(())
         } else {
             Err(Errno::EPERM)
@@ -166,7 +170,6 @@ pub(super) struct UnixSocket<F> {
     /// `SOCK_STREAM`, `SOCK_SEQPACKET` or `SOCK_DGRAM`.
     pub socket_type: i32,
     inbox: Rc<Inbox<F>>,
-    peer: RefCell<Option<Rc<Inbox<F>>>>,
     is_write_shut_down: Cell<bool>,
     /// The number of connections that may wait to be accepted, if the socket listens.
     backlog_capacity: Cell<Option<usize>>,
@@ -178,7 +181,6 @@ impl<F: Clone> UnixSocket<F> {
         UnixSocket {
             socket_type,
             inbox: Rc::new(Inbox::new(owner)),
-            peer: None.into(),
             is_write_shut_down: false.into(),
             backlog_capacity: None.into(),
             backlog: RefCell::default(),
@@ -194,11 +196,10 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Replaces the peer. A datagram socket discards what an earlier one has sent.
     fn set_peer(&self, peer: Option<&Rc<Inbox<F>>>) {
-        self.inbox.only_sender.replace(peer.map(Rc::downgrade));
-        let Some(earlier) = self.peer.replace(peer.cloned()) else {
+        let Some(earlier) = self.inbox.peer.replace(peer.cloned()) else {
             return;
         };
-        if peer.is_some_and(|peer| Rc::ptr_eq(peer, &earlier)) {
+        if self.inbox.is_connected_to(&earlier) {
             return;
         }
 
@@ -240,22 +241,19 @@ impl<F: Clone> UnixSocket<F> {
 
     /// Returns the ID of the peer's process.
     pub(super) fn peer_process(&self) -> Option<u32> {
-        self.peer.borrow().as_ref().map(|peer| peer.owner)
+        self.inbox.peer().map(|peer| peer.owner)
     }
 
     pub(super) fn peer_address(&self) -> Result<Vec<u8>, Errno> {
-        self.peer
-            .borrow()
-            .as_ref()
-            .map(|peer| peer.address.borrow().clone())
-            .ok_or(Errno::ENOTCONN)
+        let peer = self.inbox.peer().ok_or(Errno::ENOTCONN)?;
+        Ok(peer.address.borrow().clone())
     }
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
         if self.socket_type == SOCK_DGRAM {
             return Err(Errno::EOPNOTSUPP);
         }
-        if self.peer.borrow().is_some() || !self.has_name() {
+        if self.inbox.peer().is_some() || !self.has_name() {
             return Err(Errno::EINVAL);
         }
 
@@ -305,7 +303,7 @@ impl<F: Clone> UnixSocket<F> {
         if to.backlog.borrow().len() >= backlog_capacity {
             return Err(Errno::EAGAIN);
         }
-        if self.peer.borrow().is_some() {
+        if self.inbox.peer().is_some() {
             return Err(Errno::EISCONN);
         }
         if self.is_listening() {
@@ -341,7 +339,7 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     fn lacks_connection(&self) -> bool {
-        self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none()
+        self.socket_type != SOCK_DGRAM && self.inbox.peer().is_none()
     }
 
     /// Fails if the state of this socket prevents sending to any other.
@@ -367,7 +365,7 @@ impl<F: Clone> UnixSocket<F> {
         let peer = match to {
             Some(to) if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
             Some(to) => to.inbox.clone(),
-            None => self.peer.borrow().clone().ok_or(Errno::ENOTCONN)?,
+            None => self.inbox.peer().ok_or(Errno::ENOTCONN)?,
         };
         if self.socket_type == SOCK_DGRAM && peer.is_dropped.get() {
             self.disconnect();
@@ -505,7 +503,7 @@ impl<F: Clone> UnixSocket<F> {
         if self.socket_type == SOCK_DGRAM {
             return None;
         }
-        self.peer.borrow().clone()
+        self.inbox.peer()
     }
 
     /// Ends one or both directions. See shutdown(2).
@@ -525,15 +523,13 @@ impl<F: Clone> UnixSocket<F> {
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.inbox.readers.register(waker);
-        let peer = self.peer.borrow();
-        if let Some(peer) = peer.as_ref() {
+        let peer = self.inbox.peer();
+        if let Some(peer) = &peer {
             peer.writers.register(waker);
         }
 
         // A write to a closed peer fails instead of blocking.
-        let would_write_block = peer
-            .as_ref()
-            .is_some_and(|peer| peer.is_full() && !peer.is_closed.get());
+        let would_write_block = peer.is_some_and(|peer| peer.is_full() && !peer.is_closed.get());
         let has_peer_stopped_reading = self.connected_peer().is_some_and(|peer| peer.is_closed.get());
         let mut events = socket_events(Readiness {
             has_data: !self.inbox.messages.borrow().is_empty() || !self.backlog.borrow().is_empty(),
@@ -556,8 +552,8 @@ impl<F> Drop for UnixSocket<F> {
         self.inbox.messages.take();
         self.inbox.is_dropped.set(true);
         self.inbox.close();
-        if self.socket_type != SOCK_DGRAM
-            && let Some(peer) = self.peer.get_mut()
+        if let Some(peer) = self.inbox.peer.take()
+            && self.socket_type != SOCK_DGRAM
         {
             peer.is_reset
                 .set(self.inbox.unread_bytes.get() > 0 || self.inbox.awaits_accept.get());

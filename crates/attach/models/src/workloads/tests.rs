@@ -284,7 +284,9 @@ impl Subject {
 
         (0..remaining.len()).any(|next| {
             let operation = remaining[next];
-            let observed = result_of(operation).filter(|_| operation.id < FIRST_COPY_ID);
+            // No client sees the result of a second application.
+            let is_copy = operation.id >= FIRST_COPY_ID;
+            let observed = if is_copy { None } else { result_of(operation) };
             // No client presents the token of a grant that was lost.
             let token = observed.as_ref().and_then(Json::as_u64).unwrap_or(0);
 

@@ -5,7 +5,7 @@ use super::time::Unit;
 use super::transfer::{CONTROL_LENGTH_OFFSET, FLAGS_OFFSET, Transfer, needs_socket, total_length};
 use super::unix_sockets::check_name;
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode};
-use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
+use crate::linux::descriptor::{Descriptor, Direction, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::readiness::POLLRDHUP;
 use crate::linux::thread::{SyscallError, Thread, Wait};
@@ -140,7 +140,7 @@ impl Thread {
             }
             _ => return Ok(Outcome::Passthrough),
         };
-        let Some(mut transfer) = self.prepare_transfer(call, &file.object, file.object.check_readable())? else {
+        let Some(mut transfer) = self.prepare_transfer(call, &file, Direction::Read)? else {
             return SUCCESS;
         };
         if let Object::SignalFd(_) = file.object {
@@ -295,7 +295,7 @@ impl Thread {
         let Some(file) = self.process.file(fd) else {
             return self.write_file(call).await;
         };
-        let Some(mut transfer) = self.prepare_transfer(call, &file.object, file.object.check_writable())? else {
+        let Some(mut transfer) = self.prepare_transfer(call, &file, Direction::Write)? else {
             return SUCCESS;
         };
         if transfer.has_flag(MSG_OOB) {

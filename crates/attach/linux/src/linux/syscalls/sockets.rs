@@ -73,7 +73,8 @@ impl Thread {
             libc::SOCK_RAW => libc::SOCK_DGRAM,
             _ => return Err(Errno::ESOCKTNOSUPPORT),
         };
-        Ok(UnixSocket::new(socket_type, self.process.leader.sandbox_id()?))
+        let owner = self.process.sandbox_id().ok_or(Errno::ESRCH)?;
+        Ok(UnixSocket::new(socket_type, owner))
     }
 
     /// Creates the socket that the arguments of socket(2) ask for.
@@ -102,7 +103,7 @@ impl Thread {
                 return Err(Errno::EINVAL.into());
             }
             (libc::AF_INET | libc::AF_INET6, 0, _) => return Err(Errno::ESOCKTNOSUPPORT.into()),
-            _ => return self.refuse_socket(family, flags & TYPE_MASK, protocol),
+            _ => return self.refuse_socket(family, socket_type, protocol),
         })
     }
 

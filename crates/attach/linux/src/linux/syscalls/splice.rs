@@ -2,13 +2,12 @@
 
 use super::io::CHUNK_BYTES;
 use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, check_flags, decode, match_call};
-use crate::linux::descriptor::{Descriptor, OpenFile};
+use crate::linux::descriptor::{Descriptor, Direction, OpenFile};
 use crate::linux::thread::{SyscallError, Thread};
 use crate::pipe::ReadMode;
 use nix::errno::Errno;
 use nix::libc::{
-    MSG_DONTWAIT, O_ACCMODE, O_APPEND, O_RDONLY, O_WRONLY, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_GIFT, SPLICE_F_MORE,
-    SPLICE_F_MOVE, SPLICE_F_NONBLOCK,
+    MSG_DONTWAIT, O_APPEND, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_GIFT, SPLICE_F_MORE, SPLICE_F_MOVE, SPLICE_F_NONBLOCK,
 };
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
@@ -90,9 +89,8 @@ impl CopyRequest {
         if (lacks_positions && self.in_offset != 0) || (sink.is_pipe() && self.out_offset != 0) {
             return Err(Errno::ESPIPE);
         }
-        if source.flags()? & O_ACCMODE == O_WRONLY || sink.flags()? & O_ACCMODE == O_RDONLY {
-            return Err(Errno::EBADF);
-        }
+        Direction::Read.check_access_mode(source.flags()?)?;
+        Direction::Write.check_access_mode(sink.flags()?)?;
         source.check_kind(self.in_offset)?;
         sink.check_kind(self.out_offset)?;
 

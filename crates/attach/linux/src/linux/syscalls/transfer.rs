@@ -2,7 +2,7 @@
 
 use super::control_messages::ControlBuffer;
 use super::{Call, Fd, Outcome, Ptr, SyscallResult, check_flags, decode, match_call};
-use crate::linux::descriptor::Object;
+use crate::linux::descriptor::{Direction, Object, OpenFile};
 use crate::linux::thread::Thread;
 use crate::linux::tracee::buffer;
 use crate::pipe::ReadMode;
@@ -189,25 +189,27 @@ impl Thread {
         })
     }
 
-    /// Checks that `call` suits a simulated object, given whether that `permits` the direction, and decodes it. Returns
-    /// `None` if there is nothing to do.
+    /// Checks that `call` suits a simulated file, and decodes it. Returns `None` if there is nothing to do.
     pub(super) fn prepare_transfer(
         &self,
         call: Call,
-        object: &Object,
-        permits: Result<(), Errno>,
+        file: &OpenFile,
+        direction: Direction,
     ) -> Result<Option<Transfer>, Errno> {
-        if needs_socket(call) && !object.is_socket() {
+        if needs_socket(call) && !file.object.is_socket() {
             return Err(Errno::ENOTSOCK);
         }
         check_has_no_offset(call)?;
-        permits?;
+        file.check_direction(direction)?;
         if has_no_messages(call) {
             return Ok(None);
         }
 
         let transfer = self.decode_transfer(call)?;
-        Ok((!is_empty(call, object, &transfer)).then_some(transfer))
+        if is_empty(call, &file.object, &transfer) {
+            return Ok(None);
+        }
+        Ok(Some(transfer))
     }
 
     /// Ends a call that has transferred `length` bytes. The calls for several messages transfer only the first.
