@@ -84,7 +84,7 @@ class Objects:
         self.kinds = {}  # By descriptor.
         self.children = []
         self.timers = []
-        self.bindings = set()  # The sockets that calls have bound, with their addresses.
+        self.bindings = set()  # The inodes of the sockets that calls have bound, with their addresses.
         self.has_edge_triggered_entry = False
         # The connections of an earlier sequence may still hold its ports.
         first_port = 2000 + 2 * (seed % 10_000)

@@ -418,11 +418,16 @@ def socketpair(draw):
     return *arguments, draw.fd_pair(kind, kind)
 
 
+def binding(fd, name):
+    """Returns a socket and an address, in a form that is the same for all descriptors of the socket."""
+    return os.fstat(fd.words[0]).st_ino, name.text
+
+
 @call(49, SOMETIMES)
 def bind(draw):
     fd = draw.fd(SOCKETS)
     name = draw.sockaddr(fd)
-    draw.on_success = lambda _: draw.objects.bindings.add((fd.text, name.text))
+    draw.on_success = lambda _: draw.objects.bindings.add(binding(fd, name))
     return fd, name
 
 
@@ -430,7 +435,7 @@ def bind(draw):
 def connect(draw):
     fd = draw.fd(SOCKETS)
     peer = draw.sockaddr(fd)
-    if draw.kind(fd) in TCP and (fd.text, peer.text) in draw.objects.bindings:
+    if draw.kind(fd) in TCP and binding(fd, peer) in draw.objects.bindings:
         raise MissingObject  # Linux would connect the socket to itself.
     return fd, peer
 

@@ -227,11 +227,10 @@ impl Thread {
         let max_bytes = (request.count - done).min(CHUNK_BYTES);
         let done = done as u64;
         let bytes = self.peek_chunk(source, request, done, max_bytes).await?;
-        if bytes.is_empty() {
-            return Ok(0);
-        }
 
         let written = match sink {
+            // This is the end of the source, or an empty message.
+            _ if bytes.is_empty() => 0,
             End::Simulated(file) => {
                 let flags = sink.wait_flags(request.flags);
                 let result = self.retry(file, SO_SNDTIMEO, flags, || file.object.write(&bytes)).await;
