@@ -554,7 +554,7 @@ fn is_starting(host: &Host, guard: &StopGuard) -> bool {
 
 fn abort_start(host: &Host, reason: String) {
     host.sim_state()
-        .abort_start(format!("{} could not start: {reason}", host.name()));
+        .abort_for_program(format!("{} could not start: {reason}", host.name()));
 }
 
 /// Pauses and resumes `child` as `state` requires. Returns once a fault has killed it.

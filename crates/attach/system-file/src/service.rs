@@ -21,7 +21,6 @@ use schism_service::{
 };
 use schism_sim::host::operator_commands::ADD_MEMBER;
 use schism_sim::host::{Host, SimStateAccess};
-use schism_sim::sim::AbortCause;
 use schism_trace::kv::{Op, RequestId, Response};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -374,14 +373,14 @@ impl SystemUnderTest for SystemFile {
 /// Ends the run without a verdict if the client itself has failed, so that the store is not blamed.
 fn check_health(store: &dyn StoreClient, host: &Host) {
     if let Err(error) = store.check_health() {
-        host.sim_state().abort(AbortCause::UnusableSystem, error.to_string());
+        host.sim_state().abort_for_program(error.to_string());
     }
 }
 
 /// Starts the store client on `host`. If that fails, this waits for the end of the run.
 async fn start_client(store: &dyn StoreClient, host: &Host) {
     if let Err(error) = store.start(&[host.id()]).await {
-        host.sim_state().abort(AbortCause::UnusableSystem, error.to_string());
+        host.sim_state().abort_for_program(error.to_string());
         std::future::pending().await
     }
 }

@@ -204,6 +204,8 @@ mod maelstrom {
             ("./missing", 64, "no such executable file"),
             ("python3 missing.py", 64, "exited with status 2 at `init`; stderr:"),
             ("./node", 64, "flushes standard output"),
+            ("sh -c 'mkfifo /tmp/pipe'", 70, "the simulator refused mknod"),
+            ("nice sh -c 'exit 1'", 64, "the simulator approximated setpriority"),
             ("sh -c 'kill -TSTP $$'", 70, "does not support job control"),
         ] {
             let output = run_with_system(&dir, "run nodes.toml", &format!("maelstrom/echo:{command}"), exit_code);

@@ -217,6 +217,11 @@ fn system_that_does_not_work_is_an_error() {
             "import sys; sys.argv[1:] or __import__('fake')",
             "dependencies with: pip install fake-client==1.0",
         ),
+        (
+            "none",
+            "import os, sys; sys.argv[1:] or os.mkfifo('/tmp/pipe')",
+            "the simulator refused mknod",
+        ),
         ("hangs", "", "did not respond to \"ping\""),
     ] {
         let dir = write_store(bug, prelude, &longer_scenario);

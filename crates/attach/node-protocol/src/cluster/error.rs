@@ -43,6 +43,12 @@ pub(crate) enum EnvironmentError {
         .timeout.as_secs()
     )]
     SilentAtStartup { command: String, timeout: Duration },
+    /// An `error` of a simulated process, followed by the system calls that the simulator has not implemented for it.
+    #[error("{error}{limits}")]
+    Simulated {
+        error: Box<EnvironmentError>,
+        limits: String,
+    },
     #[error(
         "did not respond within {} s of real time to {event}; check that it does not hang, omit `done` or \
          close its output, or raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine",

@@ -1,11 +1,12 @@
 //! The command and the startup check of a program written for Maelstrom, which runs as a simulated process.
 
 use super::error::EnvironmentError;
-use super::stderr_capture::{ProcessExit, describe_simulated_exit};
+use super::stderr_capture::describe_simulated_exit;
 use schism_faults::topology::{SiteSpec, Topology};
 use schism_linux::{Child, Command, PipeReader, PipeWriter};
 use schism_sim::executor::host_task::ProcessFuture;
-use schism_sim::host::Host;
+use schism_sim::host::unsupported_calls::{CallRecord, CallTreatment};
+use schism_sim::host::{Host, SimStateAccess};
 use schism_sim::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -52,12 +53,12 @@ pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeRea
 /// # Errors
 /// Returns an error if this machine cannot simulate processes, or if the program does not exist, exits or stays silent.
 pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentError> {
-    let command = argv.join(" ");
     if let Err(error) = build_command(argv).check() {
+        let command = argv.join(" ");
         return Err(EnvironmentError::CannotSimulate { command, error });
     }
 
-    // The node stores here whether the program wrote output or exited. The simulation runs until then, or times out.
+    // The node stores here whether the program has started. The simulation runs until then.
     let result = Rc::new(RefCell::new(None));
     let node_result = result.clone();
     let node = move |host: Host| -> ProcessFuture {
@@ -73,32 +74,39 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
     if matches!(simulated, Err(SimulationError::Aborted(..))) {
         return Ok(());
     }
-    match result.take() {
-        Some(Ok(())) => Ok(()),
-        Some(Err(exit)) => Err(EnvironmentError::ExitAtStartup { command, exit }),
-        // The simulation itself has failed, so the program's silence is inconclusive.
-        None if simulated.is_err() => Ok(()),
-        None => Err(EnvironmentError::SilentAtStartup {
-            command,
-            timeout: STARTUP_TIMEOUT,
-        }),
-    }
+    // Without a result, the simulation itself has failed.
+    result.take().unwrap_or(Ok(()))
 }
 
-/// Sends `init` to a new process and waits for its first output. Returns an error if it exits instead.
-async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), ProcessExit> {
+/// Sends `init` to a new process and waits for its first output. Returns an error if it exits or stays silent instead,
+/// unless the simulator has refused a call on which it may depend. The first run reports that.
+async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), EnvironmentError> {
+    let command = argv.join(" ");
     let (child, mut stdin, mut stdout) = spawn(argv, host);
     // The process may exit without reading its input.
     let _ = stdin.write_all(INIT_LINE.as_bytes()).await;
     let started = tokio::select! {
         biased;
         Ok(_) = stdout.read_u8() => Ok(()),
-        status = child.wait() => Err(describe_simulated_exit(status, "`init`", &child.output())),
+        status = child.wait() => {
+            let exit = describe_simulated_exit(status, "`init`", &child.output());
+            Err(EnvironmentError::ExitAtStartup { command, exit })
+        }
+        () = host.sleep(STARTUP_TIMEOUT) => Err(EnvironmentError::SilentAtStartup { command, timeout: STARTUP_TIMEOUT }),
     };
 
+    let limits = host.sim_state().with_limits(|limits| limits.clone());
     child.kill_all();
     child.wait().await;
-    started
+
+    let is_refused = |record: &CallRecord| record.call.treatment == CallTreatment::Refused;
+    if limits.calls.iter().any(is_refused) {
+        return Ok(());
+    }
+    started.map_err(|error| EnvironmentError::Simulated {
+        error: Box::new(error),
+        limits: limits.describe_as_cause(),
+    })
 }
 
 fn single_node_spec() -> SimulationSpec {
@@ -114,7 +122,8 @@ fn single_node_spec() -> SimulationSpec {
         start_date: None,
         simulator: SimulatorKind::Fast,
         tick: Duration::from_millis(1),
-        duration: STARTUP_TIMEOUT,
+        // The node also needs time to end its process.
+        duration: 2 * STARTUP_TIMEOUT,
         latency: SimulationSpec::latency_matrix(&topology, |_, _| Duration::ZERO),
         topology,
         baseline: Default::default(),

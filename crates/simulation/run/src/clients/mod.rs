@@ -472,7 +472,7 @@ impl SimWorkload for ClusterSimulation {
             if let Some(warm_up) = warm_up {
                 let result = warm_up.await;
                 if let Err(error) = result {
-                    host.sim_state().abort_start(error.to_string());
+                    host.sim_state().abort_for_program(error.to_string());
                 }
             }
             if let Some(administrator) = administrator {

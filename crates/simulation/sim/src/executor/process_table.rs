@@ -2,7 +2,7 @@
 
 use super::pause_gate::PauseGate;
 use crate::context::RunContext;
-use crate::host::unsupported_calls::{CallRecord, UnsupportedCall};
+use crate::host::unsupported_calls::{CallRecord, UnsupportedCall, describe_calls};
 use crate::mutex::lock;
 use litemap::LiteMap;
 use rand::Rng;
@@ -118,6 +118,15 @@ impl SimulatorLimits {
             calls.insert(record.call.clone());
         }
         calls
+    }
+
+    /// Returns the lines with which the error of a program that does not work ends. They name all calls, if there are any.
+    pub fn describe_as_cause(&self) -> String {
+        if self.calls.is_empty() {
+            return String::new();
+        }
+        let calls = describe_calls(&self.distinct_calls(|_| true));
+        format!("\nthe cause may be a limit of the simulator:{calls}")
     }
 
     /// Records a call, unless the host has made the same call within the last second.

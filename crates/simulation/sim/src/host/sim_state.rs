@@ -14,7 +14,6 @@ use crate::context::RunContext;
 use crate::context::event_recorder::EventRecorder;
 use crate::disk::sim_disk::Disk;
 use crate::executor::process_table::{PanicOrigin, ProcessTable, SimulatorLimits};
-use crate::host::unsupported_calls::describe_calls;
 use crate::mutex::lock;
 use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
@@ -225,14 +224,9 @@ impl SimState {
 
     /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused or
     /// approximated.
-    pub fn abort_start(&self, mut reason: String) {
-        let calls = self.with_limits(|limits| limits.distinct_calls(|_| true));
-        if !calls.is_empty() {
-            reason += "\nthe cause may be a limit of the simulator:";
-            reason += &describe_calls(&calls);
-        }
-
-        self.abort(AbortCause::UnusableSystem, reason);
+    pub fn abort_for_program(&self, reason: String) {
+        let limits = self.with_limits(|limits| limits.describe_as_cause());
+        self.abort(AbortCause::UnusableSystem, reason + &limits);
     }
 
     /// Declares that faults may affect the disks in this run. Call this before the first external program starts.
