@@ -63,6 +63,11 @@ impl<T> Incoming<T> {
         first
     }
 
+    /// Returns the item that has already left the queue of the simulated socket, because it was polled for.
+    pub(super) fn prefetched(&mut self) -> Option<&mut T> {
+        self.first.as_mut()?.as_mut().ok()
+    }
+
     /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);

@@ -34,7 +34,7 @@ pub(super) struct TcpSocket {
 
 enum State {
     New(net::TcpSocket),
-    Listening(Rc<TcpListener>, Incoming<(TcpStream, SocketAddr)>),
+    Listening(Listener),
     Connecting(Attempt),
     /// The attempt to connect has failed, with this error until the program has seen it.
     Failed(Option<Errno>),
@@ -44,6 +44,33 @@ enum State {
 impl Default for State {
     fn default() -> State {
         State::New(net::TcpSocket::default())
+    }
+}
+
+/// A listening socket. Dropping it resets the connections that the program has not accepted.
+struct Listener {
+    socket: Rc<TcpListener>,
+    incoming: Incoming<(TcpStream, SocketAddr)>,
+}
+
+impl Listener {
+    fn new(socket: TcpListener) -> Listener {
+        let socket = Rc::new(socket);
+        let acceptor = socket.clone();
+        let incoming = Incoming::new(move || {
+            let acceptor = acceptor.clone();
+            Box::pin(async move { acceptor.accept().await })
+        });
+        Listener { socket, incoming }
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // The simulated socket resets the others.
+        if let Some((stream, _)) = self.incoming.prefetched() {
+            stream.with_stream(|stream| stream.configure(|options| options.resets_on_close = true));
+        }
     }
 }
 
@@ -80,7 +107,7 @@ impl TcpSocket {
         let replace = |options: &mut TcpOptions| *options = self.options.get();
         match &mut *self.state.borrow_mut() {
             State::New(socket) => socket.configure(replace),
-            State::Listening(listener, _) => listener.configure(replace),
+            State::Listening(listener) => listener.socket.configure(replace),
             State::Connected(stream) => stream.with_stream(|stream| stream.configure(replace)),
             State::Connecting(_) | State::Failed(_) => {}
         }
@@ -95,22 +122,18 @@ impl TcpSocket {
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
         let listener = match &mut *self.state.borrow_mut() {
-            State::New(socket) => {
-                let listener = std::mem::take(socket).listen(backlog);
-                Rc::new(listener.map_err(|error| to_errno(error.kind()))?)
-            }
-            State::Listening(listener, _) => {
-                return listener.set_backlog(backlog).map_err(|error| to_errno(error.kind()));
+            State::New(socket) => std::mem::take(socket).listen(backlog),
+            State::Listening(listener) => {
+                return listener
+                    .socket
+                    .set_backlog(backlog)
+                    .map_err(|error| to_errno(error.kind()));
             }
             _ => return Err(Errno::EINVAL),
         };
 
-        let acceptor = listener.clone();
-        let incoming = Incoming::new(move || {
-            let acceptor = acceptor.clone();
-            Box::pin(async move { acceptor.accept().await })
-        });
-        self.set_state(State::Listening(listener, incoming));
+        let listener = listener.map_err(|error| to_errno(error.kind()))?;
+        self.set_state(State::Listening(Listener::new(listener)));
         Ok(())
     }
 
@@ -129,10 +152,10 @@ impl TcpSocket {
     }
 
     pub(super) fn accept(&self) -> Result<(Rc<TcpSocket>, SocketAddr), Errno> {
-        let State::Listening(_, incoming) = &mut *self.state.borrow_mut() else {
+        let State::Listening(listener) = &mut *self.state.borrow_mut() else {
             return Err(Errno::EINVAL);
         };
-        let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)??;
+        let (stream, peer) = listener.incoming.take().ok_or(Errno::EAGAIN)??;
 
         let accepted = TcpSocket {
             state: RefCell::new(State::Connected(stream)),
@@ -257,7 +280,7 @@ impl TcpSocket {
     pub(super) fn local_address(&self) -> SocketAddr {
         let address = match &*self.state.borrow() {
             State::New(socket) => socket.local_addr(),
-            State::Listening(listener, _) => listener.local_addr().ok(),
+            State::Listening(listener) => listener.socket.local_addr().ok(),
             State::Connecting(attempt) => attempt.bound_address,
             State::Connected(stream) => stream.local_addr().ok(),
             State::Failed(_) => None,
@@ -279,7 +302,7 @@ impl TcpSocket {
         self.waiters.register(waker);
         match &mut *self.state.borrow_mut() {
             State::New(_) => WRITABLE | PollFlags::POLLHUP,
-            State::Listening(_, incoming) => incoming.poll(waker),
+            State::Listening(listener) => listener.incoming.poll(waker),
             State::Connecting(_) => PollFlags::empty(),
             State::Failed(error) => socket_events(Readiness {
                 has_data: false,

@@ -319,6 +319,11 @@ def closed_listener_resets_its_backlog():
     return at(0.4) or receive(create_connection(PEER), 2)
 
 
+@probe(peer=lambda: (server := listen(), events(server, select.POLLIN, 1), at(1), server.close()))
+def polled_listener_resets_its_backlog():
+    return at(0.4) or receive(create_connection(PEER), 2)
+
+
 @probe(peer=lambda: keep(socket()).bind(("", PORT)))
 def bound_socket_does_not_accept():
     return at(0.4) or try_connect(1)
