@@ -29,10 +29,11 @@ fn each_bug_is_found() {
 
     for (test, evidence) in [
         ("rejects_torn_tail", "corrupt"),
-        ("deduplicates_on_arrival_only", "took effect twice"),
+        ("deduplicates_on_arrival_only", "took effect twice, which explains"),
     ] {
         let report = failing::failure(test);
-        assert!(report.contains(evidence), "{report}");
+        let words: Vec<&str> = report.split_whitespace().collect();
+        assert!(words.join(" ").contains(evidence), "{report}");
     }
 }
 

@@ -259,8 +259,13 @@ impl Search<'_> {
             return false;
         };
 
-        // No choice of updates gives this response if each is applied once, as with a counter that is too high.
-        if self.contradict_each_other(operations, proof, |other| other.id == proof.id) {
+        // No choice of updates gives such a response if each is applied once, as with a counter that is too high. The
+        // update's own response counts too, because a read can reveal the repetition before that arrives.
+        let is_impossible = |response: &Operation| {
+            response.outcome().is_some()
+                && self.contradict_each_other(operations, response, |other| other.id == response.id)
+        };
+        if is_impossible(proof) || is_impossible(update) {
             return true;
         }
 

@@ -180,9 +180,13 @@ fn cas_that_finds_its_own_value_took_effect_twice() {
     };
     let cas = served(2, op, Response::Mismatch { found: Some(2) }, N2, 10..50);
 
-    let text = explain_register(&[put(1, 0..5), cas, get(2, N1, 60)], &Trace::default(), &[]).unwrap();
-    assert!(text.starts_with("client 2's cas "), "{text}");
-    assert!(text.contains("sent at 0.010 s, took effect twice"), "{text}");
+    // The read sees the new value after the response, or before it.
+    for read_at_ms in [60, 20] {
+        let operations = [put(1, 0..5), cas.clone(), get(2, N1, read_at_ms)];
+        let text = explain_register(&operations, &Trace::default(), &[]).unwrap();
+        assert!(text.starts_with("client 2's cas "), "{text}");
+        assert!(text.contains("sent at 0.010 s, took effect twice"), "{text}");
+    }
 }
 
 #[test]
