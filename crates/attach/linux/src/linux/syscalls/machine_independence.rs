@@ -87,7 +87,7 @@ impl Thread {
             open(name: Ptr, flags: i32) => (libc::AT_FDCWD, name, flags),
             openat(dir_fd: Fd, name: Ptr, flags: i32) => (dir_fd, name, flags),
             stat(name: Ptr) | lstat(name: Ptr) | access(name: Ptr) | readlink(name: Ptr) | chdir(name: Ptr)
-            | execve(name: Ptr) => (libc::AT_FDCWD, name, libc::O_RDONLY),
+            | execve(name: Ptr) | inotify_add_watch(_fd: Fd, name: Ptr) => (libc::AT_FDCWD, name, libc::O_RDONLY),
             newfstatat(dir_fd: Fd, name: Ptr) | faccessat(dir_fd: Fd, name: Ptr) | faccessat2(dir_fd: Fd, name: Ptr)
             | readlinkat(dir_fd: Fd, name: Ptr) | execveat(dir_fd: Fd, name: Ptr) => (dir_fd, name, libc::O_RDONLY),
             _ => return Ok(()),
