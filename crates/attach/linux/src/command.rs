@@ -12,7 +12,7 @@ pub const DATA_DIR: &str = "/dev/shm/data";
 /// The directory for temporary files, `$TMPDIR`. Each host has its own, in memory, so disk faults do not affect it.
 pub const TEMP_DIR: &str = "/tmp";
 /// The directory for the PID files, locks and sockets of daemons. It is private like [`TEMP_DIR`].
-pub(crate) const RUN_DIR: &str = "/run";
+pub const RUN_DIR: &str = "/run";
 
 /// The file to which the Antithesis SDKs write their assertions.
 pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";

@@ -3,7 +3,7 @@
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use schism_linux::{MountNamespace, MountPoint};
+use schism_linux::{MountNamespace, MountPoint, RUN_DIR};
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -13,9 +13,6 @@ use std::process::{Child, Command};
 /// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
 /// because it exists on every Linux system and mounting over it hides no programs.
 pub(crate) const DATA_ROOT: &str = "/dev/shm";
-
-/// The directory for the PID files, locks and sockets of daemons.
-const RUN_DIR: &str = "/run";
 
 const NONE: Option<&str> = None;
 
