@@ -1,20 +1,17 @@
 //! The trait that an application implements.
 
 use crate::disk::Disk;
-use crate::recorded_state_machine::RecordedStateMachine;
-use openraft::errors::Fatal;
+use crate::node::Node;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{AppDataOf, NodeIdOf, NodeOf, SnapshotDataOf};
-use openraft::{Raft, ReadPolicy};
+use openraft::{OptionalSerde, ReadPolicy};
 use proptest::strategy::Strategy;
 use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
 use schism_raft_network::SupportedTypeConfig;
-use send_wrapper::SendWrapper;
 use std::error::Error;
 use std::fmt::Debug;
 use std::io;
-use tokio::sync::OnceCell;
 
 /// The commands of the application `A`, which openraft calls `D`.
 pub type Command<A> = AppDataOf<<A as Application>::Config>;
@@ -22,10 +19,10 @@ pub type Command<A> = AppDataOf<<A as Application>::Config>;
 /// The data of the snapshots of the application `A`.
 pub type SnapshotData<A> = SnapshotDataOf<<A as Application>::Config, <A as Application>::StateMachine>;
 
-type Recorded<A> =
-    RecordedStateMachine<<A as Application>::Config, <A as Application>::StateMachine, <A as Application>::State>;
-
-/// The storage and the commands of an openraft application. All nodes of a run share one value, and one thread.
+/// The storage and the commands of an openraft application.
+///
+/// All nodes of a run share one value, and one thread. With `threads = true`, [`open`](Application::open) and
+/// [`state`](Application::state) are called on another value instead, in the process of a node's storage.
 #[expect(async_fn_in_trait, reason = "the futures need not be `Send`")]
 pub trait Application: Sized + 'static {
     /// The application's Raft types. Entries and responses are compared by their `Debug` text.
@@ -34,7 +31,8 @@ pub trait Application: Sized + 'static {
     type Log: RaftLogStorage<Self::Config>;
     /// The state machine.
     type StateMachine: RaftStateMachine<Self::Config>;
-    /// The content of the state machine, which must be equal on all nodes that have applied the same entries.
+    /// The content of the state machine, which must be equal on all nodes that have applied the same entries. With
+    /// `threads = true`, it must also implement `Serialize` and `Deserialize`.
     type State: PartialEq + Debug;
 
     /// Returns the ID and the description of a member. Different numbers must give different IDs, in any order. The
@@ -51,8 +49,26 @@ pub trait Application: Sized + 'static {
     /// Returns the strategy from which each write draws its command.
     fn commands(&self) -> impl Strategy<Value = Command<Self>>;
 
-    /// Returns the content of `machine`. It is never called during `apply` or `install_snapshot`.
-    async fn state(&self, machine: &Self::StateMachine) -> Self::State;
+    /// Returns the content of `machine`. Only [`Node::state_without_waiting`] calls this during `apply` or `install_snapshot`.
+    ///
+    /// # Errors
+    /// An error is treated like one of `apply`, except that a read only fails.
+    async fn state(&self, machine: &Self::StateMachine) -> io::Result<Self::State>;
+
+    /// Returns the configuration with which the application starts openraft.
+    ///
+    /// The test shortens its times and lowers its limits, so that a run of seconds has elections and snapshots, and lists
+    /// these changes in its summary. With `None`, it starts from openraft's defaults, with and without pre-vote.
+    fn config(&self) -> Option<openraft::Config> {
+        None
+    }
+
+    /// Adds the identity of a write to its `command`, for a state machine that detects duplicates (Raft dissertation,
+    /// section 6.3). A `client` has one write at a time. Its `sequence` increases, with gaps, and is the same in a retry.
+    #[expect(unused_variables, reason = "the names are documentation")]
+    fn add_request_id(&self, command: Command<Self>, client: u64, sequence: u64) -> Command<Self> {
+        command
+    }
 
     /// Panics if `state` is invalid. It is called for the state after each committed entry.
     fn invariant(&self, _state: &Self::State) {}
@@ -63,15 +79,19 @@ pub trait Application: Sized + 'static {
     /// After an error, the client tries another node.
     async fn read(&self, node: &Node<Self>) -> Result<Self::State, Box<dyn Error>> {
         node.raft().ensure_linearizable(ReadPolicy::ReadIndex).await?;
-        Ok(node.state().await?)
+        node.state().await
     }
 
-    /// Prepares the snapshot that another node has sent for `install_snapshot`, for example by copying its file to `disk`.
+    /// Encodes a message as the application's network does, and returns the decoded copy, which the peer then gets. `None`
+    /// passes the original on. The test fails unless both have the same `Debug` text.
+    ///
+    /// With openraft's feature `serde`, `T` implements serde's traits. It is one of openraft's requests or responses, or the
+    /// vote or the metadata of a snapshot.
     ///
     /// # Errors
-    /// After an error, as when the sender has crashed or deleted the file, the leader sends another snapshot.
-    async fn receive_snapshot(&self, _disk: &Disk, data: SnapshotData<Self>) -> io::Result<SnapshotData<Self>> {
-        Ok(data)
+    /// An error fails the test.
+    fn round_trip<T: OptionalSerde + 'static>(&self, _message: &T) -> Result<Option<T>, Box<dyn Error>> {
+        Ok(None)
     }
 
     /// Returns the rules for what survives a power loss in [`Disk::dir`]. Unlike ext4, POSIX keeps a new or renamed file
@@ -83,53 +103,5 @@ pub trait Application: Sized + 'static {
     /// Returns the kinds of fault that the application does not tolerate. Most stores assume that synced data stays intact.
     fn excluded_faults(&self) -> Vec<FaultKindId> {
         vec![FaultKindId::CorruptFile, FaultKindId::CorruptReads]
-    }
-}
-
-/// A running node, for [`Application::read`].
-pub struct Node<A: Application> {
-    pub(crate) raft: Raft<A::Config, Recorded<A>>,
-    state_machine: OnceCell<A::StateMachine>,
-}
-
-impl<A: Application> Node<A> {
-    pub(crate) fn new(raft: Raft<A::Config, Recorded<A>>) -> Node<A> {
-        Node {
-            raft,
-            state_machine: OnceCell::new(),
-        }
-    }
-
-    /// Returns the node's Raft instance.
-    pub fn raft(&self) -> &Raft<A::Config, impl RaftStateMachine<A::Config> + use<A>> {
-        &self.raft
-    }
-
-    /// Returns the result of [`Application::state`], after the node has applied the entries that it knows to be committed.
-    ///
-    /// # Errors
-    /// Returns an error if the node has stopped.
-    pub async fn state(&self) -> Result<A::State, Fatal<A::Config>> {
-        let state = self.raft.with_state_machine(|machine| {
-            let read_state = async { SendWrapper::new(machine.state().await) };
-            Box::pin(SendWrapper::new(read_state))
-        });
-        Ok(state.await?.take())
-    }
-
-    /// Returns a handle to a state machine whose clones share their data. Unlike [`Node::state`], it does not hide a read
-    /// that fails to wait for `apply`.
-    ///
-    /// # Errors
-    /// Returns an error if the node has stopped.
-    pub async fn state_machine(&self) -> Result<A::StateMachine, Fatal<A::Config>>
-    where
-        A::StateMachine: Clone,
-    {
-        let clone = || {
-            self.raft
-                .with_state_machine(|machine| Box::pin(SendWrapper::new(machine.clone_inner())))
-        };
-        self.state_machine.get_or_try_init(clone).await.cloned()
     }
 }

@@ -5,7 +5,8 @@ use crate::message_table::MessageTable;
 use crate::node_process::{self, OperationReply, OperationRequest};
 use crate::observations::OperationResult;
 use crate::run_state::RunState;
-use crate::{checker, reference};
+use crate::storage::Storage;
+use crate::{checker, reference, snapshot_diagnosis};
 use schism_checks::CheckName;
 use schism_checks::history::{Access, Call, Operation, Reply};
 use schism_checks::linearizability::verify::CertificateError;
@@ -30,31 +31,42 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-const THREAD_ERROR: &str = "the application has started a thread, which the seed does not control; use `std::fs` and \
-    tasks instead of `tokio::fs`, `spawn_blocking` and threads, or test its binary (docs/guides/existing-service.md)";
+const THREAD_REMEDY: &str = "for storage that needs threads, write `#[schism_openraft::test(threads = true)]`, and enable \
+    the feature `threads` of `schism-openraft`";
 
 /// The cluster and the workload of one run.
-struct ApplicationCluster<A: Application> {
+struct ApplicationCluster<A: Application, S> {
     run: Rc<RunState<A>>,
+    storage: S,
     messages: MessageTable<A>,
     /// The host of the first client that has sent a request.
     reference_host: OnceCell<Host>,
 }
 
 /// Creates the system for one run with `settings`.
-pub(crate) fn instantiate<A: Application>(application: A, settings: &RunSettings) -> SystemInstance {
+pub(crate) fn instantiate<A: Application>(
+    application: A,
+    storage: impl Storage<A>,
+    settings: &RunSettings,
+) -> SystemInstance {
     let run = Rc::new(RunState::new(application, settings));
     SystemInstance::from(ApplicationCluster {
         messages: MessageTable::new(run.clone()),
         run,
+        storage,
         reference_host: OnceCell::new(),
     })
 }
 
-impl<A: Application> ApplicationCluster<A> {
+impl<A: Application, S: Storage<A>> ApplicationCluster<A, S> {
     fn start_reference_once(&self, client: &Host) {
         self.reference_host.get_or_init(|| {
-            client.spawn(reference::run(self.run.clone(), self.messages.clone(), client.clone()));
+            client.spawn(reference::run(self.run.clone(), self.storage.clone(), client.clone()));
+            client.spawn(snapshot_diagnosis::run(
+                self.run.clone(),
+                self.storage.clone(),
+                client.clone(),
+            ));
             client.clone()
         });
     }
@@ -65,7 +77,7 @@ impl<A: Application> ApplicationCluster<A> {
             .observations
             .borrow()
             .has_reference_reached(self.run.committed.len());
-        has_caught_up || self.run.reference_failure.get().is_some()
+        has_caught_up || self.run.failure.get().is_some()
     }
 
     /// Describes the result that the client of `operation` has received.
@@ -112,7 +124,7 @@ impl<A: Application> ApplicationCluster<A> {
     }
 }
 
-impl<A: Application> Cluster for ApplicationCluster<A> {
+impl<A: Application, S: Storage<A>> Cluster for ApplicationCluster<A, S> {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
@@ -136,7 +148,12 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        Box::pin(node_process::run(self.run.clone(), self.messages.clone(), host))
+        Box::pin(node_process::run(
+            self.run.clone(),
+            self.storage.clone(),
+            self.messages.clone(),
+            host,
+        ))
     }
 
     /// Equal versions must have equal states, so the replicas have converged when their versions have.
@@ -166,7 +183,16 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
     }
 
     fn external_failure(&self) -> Option<String> {
-        (schism_interpose::spawned_thread_count() > 0).then(|| THREAD_ERROR.to_owned())
+        if schism_interpose::spawned_thread_count() == 0 {
+            return None;
+        }
+        Some(format!(
+            "the application has started a thread, which the seed does not control; {THREAD_REMEDY}"
+        ))
+    }
+
+    fn thread_remedy(&self) -> &'static str {
+        THREAD_REMEDY
     }
 
     fn find_untested(&self) -> Vec<String> {
@@ -177,15 +203,15 @@ impl<A: Application> Cluster for ApplicationCluster<A> {
     }
 
     fn check_final_state(&self, _now: ScenarioTime) -> bool {
-        self.has_reference_finished()
+        self.has_reference_finished() && self.run.restored_snapshots.is_empty()
     }
 
     fn failed_assertion(&self) -> Option<NodePanic> {
-        self.run.reference_failure.get().cloned()
+        self.run.failure.get().cloned()
     }
 }
 
-impl<A: Application> SystemUnderTest for ApplicationCluster<A> {
+impl<A: Application, S: Storage<A>> SystemUnderTest for ApplicationCluster<A, S> {
     fn assumptions(&self) -> FaultAssumptions {
         let mut assumptions = FaultAssumptions::default();
         assumptions.excluded_faults = self.run.application.excluded_faults();
@@ -198,7 +224,7 @@ impl<A: Application> SystemUnderTest for ApplicationCluster<A> {
 }
 
 /// Any two commands may depend on each other, so all operations are on one object.
-impl<A: Application> Workload for ApplicationCluster<A> {
+impl<A: Application, S: Storage<A>> Workload for ApplicationCluster<A, S> {
     fn property(&self) -> CheckName {
         CheckName::Linearizability
     }
@@ -216,6 +242,10 @@ impl<A: Application> Workload for ApplicationCluster<A> {
     }
 
     fn check(&self, input: &HistoryInput<'_>) -> Result<HistoryReport, CertificateError> {
-        Ok(checker::check(&self.run.observations.borrow(), input.history))
+        Ok(checker::check(
+            &self.run.observations.borrow(),
+            input.history,
+            input.trace,
+        ))
     }
 }

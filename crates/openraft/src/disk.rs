@@ -2,29 +2,51 @@
 
 use schism_sim::host::Host;
 use std::any::Any;
-use std::cell::{Cell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// A node's simulated disk. It survives restarts, and is empty after the machine has been replaced.
 pub struct Disk {
-    host: Host,
-    has_files: Cell<bool>,
+    location: Location,
+    /// The name that separates this storage from the others on its host, if there are any.
+    subdirectory: Option<String>,
+    /// The directory, once the application has asked for it.
+    dir: OnceCell<PathBuf>,
 }
 
-/// The values of [`Disk::keep`], by the number of disks that the host had before, and by name.
-type KeptValues = RefCell<BTreeMap<(u32, String), Box<dyn Any>>>;
+/// The process in which the storage runs.
+pub(crate) enum Location {
+    /// That of the simulator, on this host.
+    Simulator(Host),
+    /// One of its own, in which the simulated disk is an ordinary directory.
+    #[cfg(feature = "threads")]
+    OwnProcess,
+}
+
+/// The values of [`Disk::keep`].
+type KeptValues = RefCell<BTreeMap<KeptKey, Box<dyn Any>>>;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct KeptKey {
+    /// The number of disks that the host had before.
+    wipe_count: u32,
+    subdirectory: Option<String>,
+    name: String,
+}
 
 impl Disk {
-    pub(crate) fn new(host: &Host) -> Disk {
+    pub(crate) fn new(location: Location, subdirectory: Option<&str>) -> Disk {
         Disk {
-            host: host.clone(),
-            has_files: Cell::new(false),
+            location,
+            subdirectory: subdirectory.map(str::to_owned),
+            dir: OnceCell::new(),
         }
     }
 
     /// Returns whether the application has asked for the directory, which is itself subject to disk faults.
     pub(crate) fn has_files(&self) -> bool {
-        self.has_files.get()
+        self.dir.get().is_some()
     }
 
     /// Returns the node's data directory. A crash keeps all writes, but destructors cannot add
@@ -34,18 +56,35 @@ impl Disk {
     /// Panics if this machine lacks FUSE or user namespaces. The test then fails with the remedy.
     #[cfg(target_os = "linux")]
     pub fn dir(&self) -> &std::path::Path {
-        self.has_files.set(true);
-        self.host.data_dir()
+        self.dir.get_or_init(|| {
+            let mut dir = match &self.location {
+                Location::Simulator(host) => host.data_dir().to_owned(),
+                #[cfg(feature = "threads")]
+                Location::OwnProcess => PathBuf::from(schism_linux::DATA_DIR),
+            };
+
+            if let Some(subdirectory) = &self.subdirectory {
+                dir.push(subdirectory);
+                std::fs::create_dir(&dir).expect("only a host without faults has subdirectories");
+            }
+            dir
+        })
     }
 
     /// Returns a clone of the value called `name`, and first calls `create` if this disk has none. If clones share their
     /// data, as those of an `Arc` do, every change survives crashes and power losses.
     ///
     /// # Panics
-    /// Panics if the value has another type.
+    /// Panics if the value has another type. With `threads = true`, it ends the test without a verdict, because no memory
+    /// outlives the process of the storage.
     pub fn keep<T: Clone + 'static>(&self, name: &str, create: impl FnOnce() -> T) -> T {
-        let key = (self.host.disk_wipe_count(), name.to_owned());
-        let values = self.host.run_local::<KeptValues>();
+        let host = self.host();
+        let key = KeptKey {
+            wipe_count: host.disk_wipe_count(),
+            subdirectory: self.subdirectory.clone(),
+            name: name.to_owned(),
+        };
+        let values = host.run_local::<KeptValues>();
 
         if let Some(kept) = values.borrow().get(&key) {
             let value = kept.downcast_ref::<T>();
@@ -57,5 +96,16 @@ impl Disk {
         let value = create();
         values.borrow_mut().insert(key, Box::new(value.clone()));
         value
+    }
+
+    fn host(&self) -> &Host {
+        match &self.location {
+            Location::Simulator(host) => host,
+            #[cfg(feature = "threads")]
+            Location::OwnProcess => crate::threads::reject(
+                "`Disk::keep` is not available with `threads = true`, because no memory outlives the process of the \
+                 storage; use files in `Disk::dir`",
+            ),
+        }
     }
 }

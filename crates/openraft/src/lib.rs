@@ -38,8 +38,8 @@
 //!         hash_map(0..5u32, 0..100u64, 1..3).prop_map(Put)
 //!     }
 //!
-//!     async fn state(&self, store: &Store) -> HashMap<u32, u64> {
-//!         store.values().await
+//!     async fn state(&self, store: &Store) -> std::io::Result<HashMap<u32, u64>> {
+//!         Ok(store.values().await)
 //!     }
 //! }
 //!
@@ -48,6 +48,9 @@
 //!     KeyValue
 //! }
 //! ```
+//!
+//! Storage that uses threads or C code, as RocksDB, fjall, `spawn_blocking` and `tokio::fs` do, needs the feature `threads`
+//! and the attribute `#[schism_openraft::test(threads = true)]`.
 //!
 //! To test the application's own network and server too, write a `schism::Service`, and wrap its storage with an
 //! [`Observer`]. In the repository, `docs/guides/openraft.md` is the tutorial, and `docs/reference/stability.md` lists
@@ -58,19 +61,30 @@ mod checker;
 mod cluster;
 mod commands;
 mod committed_log;
+mod config;
 mod disk;
 mod members;
 mod message_table;
+mod node;
 mod node_process;
 mod observations;
+mod portable_snapshots;
 mod recorded_state_machine;
 mod reference;
 mod responders;
 mod run_state;
+mod snapshot_diagnosis;
+mod state_machine;
+mod storage;
+mod summary;
 mod test_entry;
+#[cfg(feature = "threads")]
+mod threads;
 
-pub use application::{Application, Command, Node, SnapshotData};
+pub use application::{Application, Command, SnapshotData};
 pub use disk::Disk;
+pub use node::Node;
+pub use portable_snapshots::PortableSnapshots;
 pub use schism_disk::crash_model::CrashModel;
 pub use schism_faults::kinds::FaultKindId;
 pub use schism_macros::openraft_test as test;
@@ -80,6 +94,31 @@ pub use schism_raft_network::SupportedTypeConfig;
 /// The items to which the test attribute expands.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::__run_test_with_threads as run_test_with_threads;
     pub use crate::test_entry::run_test;
+    #[cfg(feature = "threads")]
+    pub use crate::threads::entry as threads;
     pub use schism_service::TestLocation;
+}
+
+#[cfg(feature = "threads")]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __run_test_with_threads {
+    ($location:expr, $cases:expr, $factory:expr) => {{
+        #[allow(unused_imports)]
+        use $crate::__private::threads::WithoutClone as _;
+
+        let clone = $crate::__private::threads::CloneProbe::new($factory).clone_function();
+        $crate::__private::threads::run_test($location, $cases, $factory, clone)
+    }};
+}
+
+#[cfg(not(feature = "threads"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __run_test_with_threads {
+    ($($arguments:tt)*) => {
+        ::core::compile_error!("`threads = true` needs `features = [\"threads\"]` on the dependency `schism-openraft`")
+    };
 }

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 
 /// With ten, the IDs of `n2` are usually 20, 21 and so on.
 const IDS_PER_HOST: usize = 10;
+/// The lowest number from which the application makes an ID.
+pub(crate) const FIRST_NUMBER: u64 = IDS_PER_HOST as u64;
 
 /// Every member that a run may have, ordered by ID.
 pub(crate) struct Members<C: RaftTypeConfig>(Vec<(C::NodeId, C::Node)>);
@@ -18,7 +20,7 @@ impl<C: RaftTypeConfig> Members<C> {
     /// Creates the members of so many `hosts`.
     pub(crate) fn new(hosts: usize, create: impl Fn(u64) -> (C::NodeId, C::Node)) -> Members<C> {
         let count = hosts * IDS_PER_HOST;
-        let members: BTreeMap<_, _> = (IDS_PER_HOST as u64..).take(count).map(create).collect();
+        let members: BTreeMap<_, _> = (FIRST_NUMBER..).take(count).map(create).collect();
         assert!(
             members.len() == count,
             "`Application::node` must return different IDs for different numbers"

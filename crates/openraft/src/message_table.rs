@@ -1,12 +1,15 @@
 //! Passes messages between nodes without serializing them.
 //!
 //! An application's commands need not implement serde's traits, or may need a particular format, and its snapshots can be
-//! any handle. The messages therefore stay in a table, and turmoil carries their numbers.
+//! any value. The messages therefore stay in a table, and turmoil carries their numbers. [`Application::round_trip`] tests
+//! the serialization separately.
 
 use crate::application::{Application, SnapshotData};
-use crate::disk::Disk;
+use crate::checker::Difference;
 use crate::run_state::RunState;
+use openraft::OptionalSerde;
 use openraft::type_config::alias::{NodeIdOf, SnapshotMetaOf};
+use schism_openraft_node::debug_hash::debug_hash;
 use schism_raft_network::transport::{Assembly, CallError, Request, RequestOf, Response, Rpc, Transport};
 use schism_sim::host::Host;
 use schism_sim::network::rpc_transport::RpcError;
@@ -14,6 +17,7 @@ use schism_trace::postcard_encoding::{decode, encode};
 use schism_trace::{HostId, MessageKind};
 use send_wrapper::SendWrapper;
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -76,6 +80,45 @@ impl<A: Application> Clone for TableTransport<A> {
     }
 }
 
+impl<A: Application> TableTransport<A> {
+    fn round_trip_rpc(&self, rpc: &mut Rpc<A::Config, usize>) {
+        match rpc {
+            Rpc::Append(request) => self.round_trip(request),
+            Rpc::Vote(request) | Rpc::PreVote(request) => self.round_trip(request),
+            Rpc::Transfer(request) => self.round_trip(request),
+            Rpc::Snapshot(vote, meta, _) => {
+                self.round_trip(vote);
+                self.round_trip(meta);
+            }
+        }
+    }
+
+    fn round_trip_response(&self, response: &mut Response<A::Config>) {
+        match response {
+            Response::Vote(response) => self.round_trip(response),
+            Response::Snapshot(vote) => self.round_trip(vote),
+            Response::Transfer(response) => self.round_trip(response),
+            // openraft has no serializable form of these.
+            Response::Append(_) | Response::ChunkReceived | Response::Id(_) | Response::Refused => {}
+        }
+    }
+
+    /// Replaces `message` with the copy that the application decodes, or fails the run.
+    fn round_trip<T: OptionalSerde + Debug + 'static>(&self, message: &mut T) {
+        let run = &self.messages.0.run;
+        let problem = match run.application.round_trip(message) {
+            Ok(None) => return,
+            Ok(Some(copy)) if debug_hash(&copy) == debug_hash(message) => {
+                *message = copy;
+                return;
+            }
+            Ok(Some(copy)) => format!("changed a message\n{}", Difference::new(&copy, message)),
+            Err(error) => format!("failed: {error}\nmessage: {:.300}", format!("{message:?}")),
+        };
+        run.fail(self.host.scenario_time(), format!("`round_trip` {problem}"));
+    }
+}
+
 impl<A: Application> Transport for TableTransport<A> {
     type Config = A::Config;
     type Address = HostId;
@@ -94,7 +137,7 @@ impl<A: Application> Transport for TableTransport<A> {
     async fn call(
         &self,
         to: HostId,
-        request: RequestOf<Self>,
+        mut request: RequestOf<Self>,
         timeout: Duration,
     ) -> Result<Response<A::Config>, CallError> {
         let kind = match &request {
@@ -106,13 +149,19 @@ impl<A: Application> Transport for TableTransport<A> {
             },
             Request::Identify | Request::Probe => MessageKind::Other,
         };
+        if let Request::Raft { rpc, .. } = &mut request {
+            self.round_trip_rpc(rpc);
+        }
         let payload = encode(&insert(&self.messages.0.requests, request));
 
-        match self.host.transport().call(to, kind, payload, timeout, None).await {
-            Ok(payload) => look_up(&self.messages.0.responses, &payload).ok_or(CallError::NoResponse),
-            Err(RpcError::NotSent) => Err(CallError::NotSent),
-            Err(RpcError::Deadline | RpcError::Broken) => Err(CallError::NoResponse),
-        }
+        let payload = match self.host.transport().call(to, kind, payload, timeout, None).await {
+            Ok(payload) => payload,
+            Err(RpcError::NotSent) => return Err(CallError::NotSent),
+            Err(RpcError::Deadline | RpcError::Broken) => return Err(CallError::NoResponse),
+        };
+        let mut response = look_up(&self.messages.0.responses, &payload).ok_or(CallError::NoResponse)?;
+        self.round_trip_response(&mut response);
+        Ok(response)
     }
 
     fn split_snapshot(&self, data: SnapshotData<A>) -> Vec<usize> {
@@ -120,17 +169,9 @@ impl<A: Application> Transport for TableTransport<A> {
     }
 
     async fn assemble_snapshot(&self, _: &SnapshotMetaOf<A::Config>, number: usize) -> Assembly<SnapshotData<A>> {
-        let Some(data) = self.messages.0.snapshots.borrow_mut()[number].take() else {
-            return Assembly::Failed;
-        };
-
-        let application = &self.messages.0.run.application;
-        match application.receive_snapshot(&Disk::new(&self.host), data).await {
-            Ok(data) => Assembly::Complete(data),
-            Err(error) => {
-                tracing::warn!("`receive_snapshot` has failed: {error}");
-                Assembly::Failed
-            }
+        match self.messages.0.snapshots.borrow_mut()[number].take() {
+            Some(data) => Assembly::Complete(data),
+            None => Assembly::Failed,
         }
     }
 }

@@ -1,11 +1,12 @@
 //! The process of a node: it opens the application's storage, starts openraft, and serves peers and clients.
 
-use crate::application::{Application, Node};
-use crate::disk::Disk;
+use crate::application::Application;
 use crate::message_table::{MessageTable, TableTransport};
+use crate::node::Node;
 use crate::observations::OperationResult;
 use crate::recorded_state_machine::RecordedStateMachine;
 use crate::run_state::RunState;
+use crate::storage::{OpenStorage, Storage};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared};
 use openraft::Raft;
@@ -70,9 +71,14 @@ struct NodeProcess<A: Application> {
 }
 
 /// Runs the node on `host`. Like a real server, it exits if its storage fails.
-pub(crate) async fn run<A: Application>(run: Rc<RunState<A>>, messages: MessageTable<A>, host: Host) {
+pub(crate) async fn run<A: Application>(
+    run: Rc<RunState<A>>,
+    storage: impl Storage<A>,
+    messages: MessageTable<A>,
+    host: Host,
+) {
     let is_intended = false;
-    let process = match NodeProcess::start(run, messages, host.clone()).await {
+    let process = match NodeProcess::start(run, storage, messages, host.clone()).await {
         Ok(process) => Rc::new(process),
         Err(error) => host.end_process(format!("cannot start: {error}"), is_intended),
     };
@@ -92,6 +98,7 @@ pub(crate) async fn run<A: Application>(run: Rc<RunState<A>>, messages: MessageT
 impl<A: Application> NodeProcess<A> {
     async fn start(
         run: Rc<RunState<A>>,
+        storage: impl Storage<A>,
         messages: MessageTable<A>,
         host: Host,
     ) -> Result<NodeProcess<A>, Box<dyn Error>> {
@@ -101,16 +108,19 @@ impl<A: Application> NodeProcess<A> {
             return Err(reason.into());
         };
 
-        let disk = Disk::new(&host);
-        let (log, machine) = run.application.open(&disk).await?;
+        let OpenStorage {
+            log,
+            machine,
+            has_files,
+        } = storage.open(run.application, &host, None).await?;
 
         let network = Network::new(messages.transport(host.clone()));
         let transport = network.transport().clone();
         let observer =
             Observer::new(host.clone(), move |id| transport.address(id)).with_storage_delay(run.storage_delay);
-        let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.handle());
+        let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.clone());
         let mut log = observer.wrap_log(log);
-        if disk.has_files() {
+        if has_files {
             log = log.without_disk_faults();
         }
 
@@ -122,12 +132,12 @@ impl<A: Application> NodeProcess<A> {
         host.spawn(network.clone().probe_quorum(raft.clone()));
 
         Ok(NodeProcess {
+            node: Node::new(raft, run.application),
             run,
             host,
             messages,
             network,
             observer,
-            node: Node::new(raft),
             installations: RefCell::default(),
         })
     }
@@ -215,7 +225,12 @@ impl<A: Application> NodeProcess<A> {
             return self.refuse();
         }
 
+        let kv::Command { request_id, op } = request.scripted;
         let command = (self.run.command)(self.host.sim_state().seed(), request.operation);
+        let command = self
+            .run
+            .application
+            .add_request_id(command, request_id.session, request_id.sequence);
         let written = match self.node.raft.client_write(command).await {
             Ok(written) => written,
             // Only this error means that the command was not appended.
@@ -224,7 +239,6 @@ impl<A: Application> NodeProcess<A> {
         };
 
         let position = self.observer.position(&written.log_id);
-        let kv::Command { request_id, op } = request.scripted;
         self.host.record_acknowledge(request_id, op.key(), position.term);
 
         let result = OperationResult::Write {

@@ -32,10 +32,13 @@ pub(crate) struct StateObservation<S> {
     pub node: HostId,
     pub time: ScenarioTime,
     pub source: StateSource,
+    /// The state that the node's current snapshot gives to another state machine. It is determined only for the first wrong
+    /// state that may come from a snapshot.
+    pub state_from_snapshot: Option<S>,
 }
 
 /// The call after which a state was observed.
-#[derive(Debug, Clone, Copy, strum::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, strum::Display)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum StateSource {
     Open,
@@ -74,7 +77,7 @@ impl<S> Default for Observations<S> {
 }
 
 impl<S: PartialEq + Debug> Observations<S> {
-    /// Records a node's state, and returns a number that is equal for equal states of this version.
+    /// Records a node's state, and returns its position among the states of this version.
     pub(crate) fn add_node_state(&mut self, version: usize, observed: StateObservation<S>) -> usize {
         self.node_versions.insert(observed.node, version);
 

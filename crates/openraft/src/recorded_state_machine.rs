@@ -1,76 +1,111 @@
 //! Records the state of a node after every call that changes it.
 
-use crate::committed_log::CommittedLog;
-use crate::observations::{Observations, StateObservation, StateSource};
-use futures_util::future::LocalBoxFuture;
+use crate::application::{Application, SnapshotData};
+use crate::observations::{StateObservation, StateSource};
+use crate::run_state::RunState;
+use crate::snapshot_diagnosis::RestoredSnapshot;
+use crate::state_machine::{Snapshot, StateMachine};
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::type_config::alias::{LogIdOf, SnapshotDataOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
 use openraft::{LogIdOptionExt, OptionalSend};
 use schism_openraft_node::observer::{ObservedStateMachine, Observer};
-use schism_raft_network::SupportedTypeConfig;
 use schism_sim::host::Host;
 use schism_trace::EventKind;
 use send_wrapper::SendWrapper;
-use std::cell::RefCell;
-use std::fmt::Debug;
 use std::io;
 use std::rc::Rc;
 
-type Observed<C, M> = ObservedStateMachine<C, M, SnapshotDataOf<C, M>>;
+/// The number of operations that the installation of a snapshot takes on a slow disk. The snapshots of a test are small, but a
+/// real one often takes longer than an election timeout.
+const INSTALLATION_DISK_OPERATIONS: u32 = 20;
 
-/// A function that returns the state `S` of a state machine `M`.
-type StateReader<M, S> = dyn Fn(&M) -> LocalBoxFuture<'_, S>;
+type Observed<A> = ObservedStateMachine<<A as Application>::Config, StateMachine<A>, SnapshotData<A>>;
 
-/// The parts of a run that a [`RecordedStateMachine`] uses.
-pub(crate) struct RunHandle<C: SupportedTypeConfig, M, S> {
-    pub read_state: Box<StateReader<M, S>>,
-    pub observations: Rc<RefCell<Observations<S>>>,
-    pub committed: Rc<CommittedLog<C>>,
-}
-
-/// The state machine that openraft gets. `M` is the application's state machine, and `S` is its state.
+/// The state machine that openraft gets.
 ///
 /// It also asks for the applied entry and the current snapshot far more often than openraft does, so that the observer
 /// finds a wrong one right after the call that has caused it.
-pub(crate) struct RecordedStateMachine<C: SupportedTypeConfig, M: RaftStateMachine<C>, S> {
-    machine: Observed<C, M>,
+pub(crate) struct RecordedStateMachine<A: Application> {
+    machine: Observed<A>,
     host: Host,
-    observer: Observer<C>,
-    run: SendWrapper<RunHandle<C, M, S>>,
-    has_started: bool,
+    observer: Observer<A::Config>,
+    run: SendWrapper<Rc<RunState<A>>>,
+    /// The version of the last state that was recorded.
+    version: Option<usize>,
 }
 
-impl<C: SupportedTypeConfig, M: RaftStateMachine<C>, S: PartialEq + Debug> RecordedStateMachine<C, M, S> {
-    pub(crate) fn new(machine: M, host: Host, observer: Observer<C>, run: RunHandle<C, M, S>) -> Self {
+impl<A: Application> RecordedStateMachine<A> {
+    pub(crate) fn new(
+        machine: StateMachine<A>,
+        host: Host,
+        observer: Observer<A::Config>,
+        run: Rc<RunState<A>>,
+    ) -> Self {
         RecordedStateMachine {
             machine: observer.wrap_state_machine(machine),
             host,
             observer,
             run: SendWrapper::new(run),
-            has_started: false,
+            version: None,
         }
     }
 
-    pub(crate) async fn clone_inner(&self) -> M
+    pub(crate) async fn share(&self) -> StateMachine<A>
     where
-        M: Clone,
+        A::StateMachine: Clone,
     {
-        self.machine.inspect(async |machine| machine.clone()).await
+        self.machine.inspect(StateMachine::share).await
     }
 
-    pub(crate) async fn state(&self) -> S {
-        self.machine
-            .inspect(async |machine| (self.run.read_state)(machine).await)
+    pub(crate) async fn state(&self) -> io::Result<A::State> {
+        let application = self.run.application;
+        let state = self.machine.inspect(async |machine| machine.state(application).await);
+        state
             .await
+            .map_err(|error| io::Error::other(format!("`Application::state` has failed: {error}")))
     }
 
     async fn record_state(&mut self, source: StateSource) -> io::Result<()> {
         let (last_applied, _) = self.machine.applied_state().await?;
-        let state = SendWrapper::new(self.state()).await;
-        if self.host.is_halted() {
+        let version = last_applied.next_index() as usize;
+        let previous_version = self.version.replace(version);
+        let Some(position) = SendWrapper::new(self.observe_state(version, source)).await? else {
             return Ok(());
+        };
+
+        // Snapshots are not involved in any other difference.
+        let Some(last_applied) = last_applied else {
+            return Ok(());
+        };
+        match source {
+            StateSource::Apply => return Ok(()),
+            StateSource::Open => {}
+            StateSource::InstallSnapshot => self.host.record(EventKind::State {
+                at: self.observer.position(&last_applied),
+                state: position as u64,
+            }),
+        }
+
+        if let Some(snapshot) = self.check_current_snapshot().await
+            && snapshot.meta.last_log_id == Some(last_applied)
+        {
+            self.run.restored_snapshots.push(RestoredSnapshot {
+                snapshot,
+                position,
+                previous_version,
+            });
+        }
+        Ok(())
+    }
+
+    /// Adds the current state to the observations, and returns its position among those of its `version`. Returns `None` if
+    /// the process has ended.
+    async fn observe_state(&self, version: usize, source: StateSource) -> io::Result<Option<usize>> {
+        let state = self.state().await?;
+        if self.host.is_halted() {
+            return Ok(None);
         }
 
         let observed = StateObservation {
@@ -78,39 +113,37 @@ impl<C: SupportedTypeConfig, M: RaftStateMachine<C>, S: PartialEq + Debug> Recor
             node: self.host.id(),
             time: self.host.scenario_time(),
             source,
+            state_from_snapshot: None,
         };
-        let version = last_applied.next_index() as usize;
-        let state_number = self.run.observations.borrow_mut().add_node_state(version, observed);
-
-        if let Some(last_applied) = last_applied {
-            self.host.record(EventKind::State {
-                at: self.observer.position(&last_applied),
-                state: state_number as u64,
-            });
-        }
-        Ok(())
+        let position = self.run.observations.borrow_mut().add_node_state(version, observed);
+        Ok(Some(position))
     }
 
-    async fn check_current_snapshot(&mut self) {
+    async fn check_current_snapshot(&mut self) -> Option<Snapshot<A>> {
         // openraft has not made this call, so its failure must not stop the node.
-        let _ = self.machine.get_current_snapshot().await;
+        self.machine.get_current_snapshot().await.ok()?
+    }
+
+    /// Each operation is as slow as the disk is when it begins, so the wait ends soon after the fault.
+    async fn wait_for_slow_disk(&self) {
+        for _ in 0..INSTALLATION_DISK_OPERATIONS {
+            let delay = self.host.disk_delay();
+            if delay.is_zero() {
+                return;
+            }
+            tokio::time::sleep(delay).await;
+        }
     }
 }
 
 // A method that is not forwarded would silently replace the application's implementation with the default.
 #[deny(clippy::missing_trait_methods)]
-impl<C, M, S> RaftStateMachine<C> for RecordedStateMachine<C, M, S>
-where
-    C: SupportedTypeConfig,
-    M: RaftStateMachine<C>,
-    S: PartialEq + Debug + 'static,
-{
-    type SnapshotData = M::SnapshotData;
-    type SnapshotBuilder = <Observed<C, M> as RaftStateMachine<C>>::SnapshotBuilder;
+impl<A: Application> RaftStateMachine<A::Config> for RecordedStateMachine<A> {
+    type SnapshotData = SnapshotData<A>;
+    type SnapshotBuilder = <Observed<A> as RaftStateMachine<A::Config>>::SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
-        if !self.has_started {
-            self.has_started = true;
+    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<A::Config>>, StoredMembershipOf<A::Config>)> {
+        if self.version.is_none() {
             self.record_state(StateSource::Open).await?;
         }
         self.machine.applied_state().await
@@ -118,7 +151,7 @@ where
 
     async fn apply<E>(&mut self, entries: E) -> io::Result<()>
     where
-        E: Stream<Item = io::Result<EntryResponder<C>>> + Unpin + OptionalSend,
+        E: Stream<Item = io::Result<EntryResponder<A::Config>>> + Unpin + OptionalSend,
     {
         let entries = entries.inspect_ok(|(entry, responder)| {
             if self.host.is_halted() {
@@ -149,14 +182,13 @@ where
         self.machine.get_snapshot_builder().await
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<C>, snapshot: M::SnapshotData) -> io::Result<()> {
-        self.machine.install_snapshot(meta, snapshot).await?;
-        self.record_state(StateSource::InstallSnapshot).await?;
-        self.check_current_snapshot().await;
-        Ok(())
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<A::Config>, data: SnapshotData<A>) -> io::Result<()> {
+        self.wait_for_slow_disk().await;
+        self.machine.install_snapshot(meta, data).await?;
+        self.record_state(StateSource::InstallSnapshot).await
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, M::SnapshotData>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<A>>> {
         self.machine.get_current_snapshot().await
     }
 }

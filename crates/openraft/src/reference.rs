@@ -2,20 +2,20 @@
 //! a client's host, so it has no faults, restarts or snapshots.
 
 use crate::application::Application;
-use crate::disk::Disk;
-use crate::message_table::MessageTable;
 use crate::observations::ReferenceResponse;
 use crate::responders::Responders;
 use crate::run_state::RunState;
+use crate::storage::{OpenStorage, Storage};
 use futures_util::stream;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
-use schism_raft_network::network::Network;
 use schism_sim::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
-use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_sim::host::Host;
-use schism_trace::HostId;
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
+
+/// The simulated time after which a response counts as missing.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 enum ReferenceError {
@@ -26,37 +26,33 @@ enum ReferenceError {
         entry: String,
         state: String,
     },
-    #[error("the reference state machine, which has no faults, returned an error: {0}")]
+    #[error("the reference state machine, which has no faults, has failed: {0}")]
     Storage(#[from] io::Error),
     #[error("the reference state machine, which has no faults, panicked at {0}")]
     Panic(CaughtPanic),
 }
 
 /// Runs the reference on `host` until it fails.
-pub(crate) async fn run<A: Application>(run: Rc<RunState<A>>, messages: MessageTable<A>, host: Host) {
-    let error = match catch_future_panic(follow_log(&run, messages, &host)).await {
+pub(crate) async fn run<A: Application>(run: Rc<RunState<A>>, storage: impl Storage<A>, host: Host) {
+    let error = match catch_future_panic(follow_log(&run, storage, &host)).await {
         Ok(Err(error)) => error,
         Err(panic) => ReferenceError::Panic(panic),
     };
 
-    run.reference_failure.get_or_init(|| NodePanic {
-        host: HostId::WORLD,
-        time: host.scenario_time(),
-        message: error.to_string(),
-        origin: PanicOrigin::Unknown,
-    });
+    run.fail(host.scenario_time(), error.to_string());
 }
 
 async fn follow_log<A: Application>(
     run: &Rc<RunState<A>>,
-    messages: MessageTable<A>,
+    storage: impl Storage<A>,
     host: &Host,
 ) -> Result<!, ReferenceError> {
-    let network = Network::new(messages.transport(host.clone()));
-    let mut responders = Responders::start(run.members.first().clone(), network).await;
+    let mut responders = Responders::<A::Config>::start(run.members.first().clone()).await;
 
-    let (mut log, mut machine) = run.application.open(&Disk::new(host)).await?;
-    let initial_state = run.application.state(&machine).await;
+    let OpenStorage {
+        mut log, mut machine, ..
+    } = storage.open(run.application, host, Some("reference")).await?;
+    let initial_state = machine.state(run.application).await?;
     run.observations.borrow_mut().reference_states.push(initial_state);
 
     let mut index = 0;
@@ -70,7 +66,7 @@ async fn follow_log<A: Application>(
             .apply(stream::iter([Ok((entry.clone(), Some(responder)))]))
             .await?;
 
-        let state = run.application.state(&machine).await;
+        let state = machine.state(run.application).await?;
         catch_panic(|| run.application.invariant(&state)).map_err(|panic| ReferenceError::Invariant {
             index,
             panic,
@@ -83,9 +79,9 @@ async fn follow_log<A: Application>(
         let run = run.clone();
         let time = host.scenario_time();
         host.spawn(async move {
-            let response = match response.await {
-                Some(response) => ReferenceResponse::Sent(format!("{response:?}")),
-                None => ReferenceResponse::Missing {
+            let response = match tokio::time::timeout(RESPONSE_TIMEOUT, response).await {
+                Ok(Some(response)) => ReferenceResponse::Sent(format!("{response:?}")),
+                Ok(None) | Err(_) => ReferenceResponse::Missing {
                     entry: entry.to_string(),
                     time,
                 },

@@ -1,41 +1,41 @@
-//! A source of `ApplyResponder`s for the reference.
+//! A source of `ApplyResponder`s for a state machine that openraft does not call directly.
 //!
 //! A state machine gives its response only to a responder, and only a running leader can create one. This module therefore
 //! runs a cluster of one node, writes blank entries to it, and takes their responders.
 
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
+use openraft::network::RPCOption;
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::storage::{ApplyResponder, EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{Config, OptionalSend, Raft, RaftLogReader, RaftSnapshotBuilder, RaftTypeConfig, SnapshotPolicy};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use schism_raft_network::SupportedTypeConfig;
-use schism_raft_network::network::Network;
-use schism_raft_network::transport::Transport;
 use schism_sim::host::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The simulated time after which a response counts as missing.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An interval that is longer than any run, so that the node has no timer to serve and its lease never expires.
 const IDLE_MS: u64 = 3_600_000;
 
 const NEVER_FAILS: &str = "a single node without faults should lead";
+const NO_PEERS: &str = "a single node has no peers";
 const NO_SNAPSHOTS: &str = "a single node without a snapshot policy only appends and applies";
 
-/// A source of responders for the types of the adapter `A`.
-pub(crate) struct Responders<T: Transport> {
-    raft: Raft<T::Config, Collector<T>>,
-    collected: mpsc::UnboundedReceiver<ApplyResponder<T::Config>>,
+/// A source of responders.
+pub(crate) struct Responders<C: SupportedTypeConfig> {
+    raft: Raft<C, Collector<C>>,
+    collected: mpsc::UnboundedReceiver<ApplyResponder<C>>,
 }
 
-impl<C: SupportedTypeConfig, T: Transport<Config = C>> Responders<T> {
-    /// Starts the node as `member`. It never uses `network`.
-    pub(crate) async fn start(member: (C::NodeId, C::Node), network: Network<T>) -> Responders<T> {
+impl<C: SupportedTypeConfig> Responders<C> {
+    /// Starts the node as `member`.
+    pub(crate) async fn start(member: (C::NodeId, C::Node)) -> Responders<C> {
         let config = Config {
             heartbeat_interval: IDLE_MS,
             election_timeout_min: 2 * IDLE_MS,
@@ -49,7 +49,7 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>> Responders<T> {
         let raft = Raft::new(
             id.clone(),
             config.into(),
-            network,
+            NoNetwork,
             MemoryLog(Arc::default()),
             Collector(sender),
         );
@@ -64,7 +64,7 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>> Responders<T> {
     }
 
     /// Returns a responder, and a future of the response that is sent through it, if any.
-    pub(crate) async fn next(&mut self) -> (ApplyResponder<C>, impl Future<Output = Option<C::R>> + use<C, T>) {
+    pub(crate) async fn next(&mut self) -> (ApplyResponder<C>, impl Future<Output = Option<C::R>> + use<C>) {
         let raft = self.raft.clone();
         let mut write = Box::pin(async move { raft.write_blank().await });
 
@@ -73,19 +73,16 @@ impl<C: SupportedTypeConfig, T: Transport<Config = C>> Responders<T> {
             _ = &mut write => None,
             responder = self.collected.recv() => responder,
         };
-        let response = async {
-            let written = tokio::time::timeout(RESPONSE_TIMEOUT, write).await.ok()?;
-            Some(written.ok()?.data)
-        };
+        let response = async { Some(write.await.ok()?.data) };
         (responder.expect(NEVER_FAILS), response)
     }
 }
 
 /// A state machine that passes its responders on.
-struct Collector<T: Transport>(mpsc::UnboundedSender<ApplyResponder<T::Config>>);
+struct Collector<C: RaftTypeConfig>(mpsc::UnboundedSender<ApplyResponder<C>>);
 
-impl<C: RaftTypeConfig, T: Transport<Config = C>> RaftStateMachine<C> for Collector<T> {
-    type SnapshotData = T::SnapshotData;
+impl<C: RaftTypeConfig> RaftStateMachine<C> for Collector<C> {
+    type SnapshotData = ();
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
@@ -109,19 +106,19 @@ impl<C: RaftTypeConfig, T: Transport<Config = C>> RaftStateMachine<C> for Collec
         unreachable!("{NO_SNAPSHOTS}")
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: T::SnapshotData) -> io::Result<()> {
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: ()) -> io::Result<()> {
         unreachable!("{NO_SNAPSHOTS}")
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, T::SnapshotData>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, ()>>> {
         Ok(None)
     }
 }
 
-impl<C: RaftTypeConfig, T: Transport<Config = C>> RaftSnapshotBuilder<C> for Collector<T> {
-    type SnapshotData = T::SnapshotData;
+impl<C: RaftTypeConfig> RaftSnapshotBuilder<C> for Collector<C> {
+    type SnapshotData = ();
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, T::SnapshotData>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, ()>> {
         unreachable!("{NO_SNAPSHOTS}")
     }
 }
@@ -167,5 +164,42 @@ impl<C: SupportedTypeConfig> RaftLogStorage<C> for MemoryLog<C> {
 
     async fn purge(&mut self, _: LogIdOf<C>) -> io::Result<()> {
         unreachable!("{NO_SNAPSHOTS}")
+    }
+}
+
+/// The network of a node without peers.
+struct NoNetwork;
+
+impl<C: RaftTypeConfig> RaftNetworkFactory<C> for NoNetwork {
+    type Network = Self;
+
+    async fn new_client(&mut self, _: C::NodeId, _: &C::Node) -> Self {
+        unreachable!("{NO_PEERS}")
+    }
+}
+
+impl<C: RaftTypeConfig> RaftNetworkV2<C> for NoNetwork {
+    type SnapshotData = ();
+
+    async fn append_entries(
+        &mut self,
+        _: AppendEntriesRequest<C>,
+        _: RPCOption,
+    ) -> Result<AppendResult<C>, RPCError<C>> {
+        unreachable!("{NO_PEERS}")
+    }
+
+    async fn vote(&mut self, _: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        unreachable!("{NO_PEERS}")
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        _: C::Vote,
+        _: SnapshotOf<C, ()>,
+        _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        unreachable!("{NO_PEERS}")
     }
 }

@@ -1,18 +1,18 @@
 //! The state that the nodes, the clients and the reference of one run share.
 
 use crate::application::{Application, Command};
-use crate::commands;
 use crate::committed_log::CommittedLog;
 use crate::members::Members;
 use crate::observations::Observations;
-use crate::recorded_state_machine::RunHandle;
+use crate::snapshot_diagnosis::RestoredSnapshots;
+use crate::{commands, config};
 use openraft::Config;
-use schism_openraft_node::settings::openraft_config;
 use schism_run::systems::Deployment;
 use schism_scenario::{RunSettings, SimplifiedCommand};
-use schism_sim::executor::process_table::NodePanic;
+use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
+use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::cell::{OnceCell, RefCell};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,10 +24,11 @@ pub(crate) struct RunState<A: Application> {
     pub members: Members<A::Config>,
     /// Returns the command for a seed and an operation.
     pub command: Box<dyn Fn(u64, u32) -> Command<A>>,
-    pub observations: Rc<RefCell<Observations<A::State>>>,
-    pub committed: Rc<CommittedLog<A::Config>>,
-    /// The failure of the invariant, or of the reference state machine.
-    pub reference_failure: OnceCell<NodePanic>,
+    pub observations: RefCell<Observations<A::State>>,
+    pub committed: CommittedLog<A::Config>,
+    pub restored_snapshots: RestoredSnapshots<A>,
+    /// The first failure of the invariant, of the reference state machine, or of the serialization of a message.
+    pub failure: OnceCell<NodePanic>,
 }
 
 impl<A: Application> RunState<A> {
@@ -40,23 +41,24 @@ impl<A: Application> RunState<A> {
         let deployment = Deployment::new(settings);
         RunState {
             application,
-            config: Arc::new(openraft_config(&deployment, Config::default())),
+            config: Arc::new(config::for_run(&application.config().unwrap_or_default(), &deployment)),
             storage_delay: deployment.storage_delay,
             members: Members::new(deployment.nodes().count(), |number| application.node(number)),
             command: Box::new(move |seed, operation| commands::generate(&strategy, seed, operation, &simplified)),
-            observations: Rc::default(),
-            committed: Rc::new(CommittedLog::new()),
-            reference_failure: OnceCell::new(),
+            observations: RefCell::default(),
+            committed: CommittedLog::new(),
+            restored_snapshots: RestoredSnapshots::new(),
+            failure: OnceCell::new(),
         }
     }
 
-    /// Returns the parts of the run that a node's state machine uses.
-    pub(crate) fn handle(&self) -> RunHandle<A::Config, A::StateMachine, A::State> {
-        let application = self.application;
-        RunHandle {
-            read_state: Box::new(move |machine| Box::pin(application.state(machine))),
-            observations: self.observations.clone(),
-            committed: self.committed.clone(),
-        }
+    /// Fails the run, unless something else has.
+    pub(crate) fn fail(&self, time: ScenarioTime, message: String) {
+        self.failure.get_or_init(|| NodePanic {
+            host: HostId::WORLD,
+            time,
+            message,
+            origin: PanicOrigin::Unknown,
+        });
     }
 }

@@ -1,18 +1,25 @@
 //! The function that `#[schism_openraft::test]` calls.
 
 use crate::application::Application;
+use crate::config::{self, ChangedSettings};
+use crate::members::FIRST_NUMBER;
+use crate::storage::{InProcess, Storage};
+use crate::summary::{ScheduleCounts, Summary};
 use crate::{cluster, commands};
+use openraft::type_config::alias::VoteOf;
+use openraft::vote::{RaftLeaderId, RaftVote};
+use openraft::{Config, SnapshotPolicy};
 use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
 use schism_property_tests::{
-    Coverage, Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
-    is_safe_and_recovers, power_loss_schedules,
+    Failure, ScenarioBuilder, Schedule, TestedSystem, check_property, check_schedules, every_schedule,
+    is_safe_and_recovers, power_loss_schedules, slow_installation_schedules,
 };
-use schism_report::terminal_style::wrap_text;
+use schism_run::RunError;
 use schism_run::generator::declared_system;
 use schism_scenario::{CoveragePoint, DeclaredSystem, RunSettings, RunSpec};
 use schism_search::failure::FailureFiles;
-use schism_search::runner::Runner;
+use schism_search::runner::{Capture, RunSummary, Runner};
 use schism_search::test_options::TestOptions;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
 use std::io::Write;
@@ -31,89 +38,158 @@ const STORE_POINTS: [CoveragePoint; 6] = [
     CoveragePoint::PowerLostBeforeSync,
 ];
 
-/// The coverage points that the summary counts.
-const SUMMARY_POINTS: [CoveragePoint; 6] = [
-    CoveragePoint::LeaderCrashed,
-    CoveragePoint::EntriesTruncated,
+/// The coverage points that need snapshots.
+const SNAPSHOT_POINTS: [CoveragePoint; 3] = [
     CoveragePoint::SnapshotInstalled,
-    CoveragePoint::MembersChanged,
-    CoveragePoint::LeadershipTransferRequested,
-    CoveragePoint::NodeWithNewDiskRejoined,
+    CoveragePoint::ElectionDuringSnapshotInstall,
+    CoveragePoint::LearnerBySnapshot,
 ];
 
-const LINE_WIDTH: usize = 100;
+/// The faults of [`slow_installation_schedules`].
+const SLOW_INSTALLATION_FAULTS: [FaultKindId; 2] = [FaultKindId::SlowDisk, FaultKindId::Crash];
 
 /// Tests the application that `factory` returns in so many conclusive `cases`, and under enumerated faults.
 ///
 /// # Panics
 /// Panics if the test fails, after printing a report to stderr.
 pub fn run_test<A: Application>(location: TestLocation, cases: u32, factory: fn() -> A) {
-    let test = TestSettings::new(location, "small-cluster");
-    let instantiate = move |settings: &_| cluster::instantiate(factory(), settings);
+    run_test_with(InProcess, location, cases, factory);
+}
 
-    test.run_search(instantiate, |runner| {
+/// Like [`run_test`], with any way to run the storage.
+pub(crate) fn run_test_with<A: Application>(
+    storage: impl Storage<A>,
+    location: TestLocation,
+    cases: u32,
+    factory: fn() -> A,
+) {
+    let test = TestSettings::new(location, "small-cluster");
+    let instantiate = move |settings: &_| cluster::instantiate(factory(), storage.clone(), settings);
+
+    test.run_search(instantiate.clone(), |runner| {
         if !cfg!(all(target_os = "linux", target_env = "gnu")) {
             return Err("openraft's random timeouts follow the seed only on Linux with glibc; use a container".into());
         }
 
-        let declaration = declared_system(&*instantiate(&ScenarioBuilder::new(3).settings).cluster);
+        let application = factory();
+        let own_config = application.config();
+        let has_own_config = own_config.is_some();
+        let config = own_config.unwrap_or_default();
+        config::check(&config)?;
+
+        let simplify =
+            |spec, still_fails: &dyn Fn(&RunSpec) -> bool| commands::simplify(&factory().commands(), spec, still_fails);
         let system = TestedApplication {
             runner,
-            declaration,
-            crash_model: factory().crash_model(),
-            factory,
+            declaration: declared_system(&*instantiate(&ScenarioBuilder::new(3).settings).cluster),
+            crash_model: application.crash_model(),
+            changed_settings: ChangedSettings::new(config.clone()),
+            config,
+            has_own_config,
+            serializes_messages: serializes_messages(&application),
+            simplify: &simplify,
         };
-        search(&test.location, cases, &system).map_err(|failure| format!("{failure:?}"))
+        system
+            .search(&test.location, cases)
+            .map_err(|failure| format!("{failure:?}"))
     });
 }
 
-fn search(location: &TestLocation, cases: u32, system: &dyn TestedSystem) -> Result<(), Failure> {
-    let coverage = check_property(location.file, system, cases)?.without(&STORE_POINTS);
-
-    let excluded = system.excluded_faults();
-    let schedules = check_fixed_schedules(system, &excluded)?;
-    coverage.check()?;
-
-    // libtest hides what a passing test prints with `eprintln!`. The summary is informational, so errors are ignored.
-    let summary = summarize(location.function, &coverage, &schedules, &excluded);
-    let _ = writeln!(std::io::stderr(), "{}", wrap_text(&summary, LINE_WIDTH, 2));
-    Ok(())
+fn serializes_messages<A: Application>(application: &A) -> bool {
+    let (id, _) = application.node(FIRST_NUMBER);
+    let leader = RaftLeaderId::new(Default::default(), id);
+    let vote = VoteOf::<A::Config>::from_leader_id(leader, false);
+    !matches!(application.round_trip(&vote), Ok(None))
 }
 
-/// The results of the schedules that follow the generated cases.
-#[derive(Default)]
-struct ScheduleCounts {
-    passed: u64,
-    /// The schedules of power losses that were inconclusive, if they were the majority.
-    missed_power_losses: u64,
+/// Simplifies the commands of a run for as long as it still fails.
+type SimplifyCommands<'a> = dyn Fn(RunSpec, &dyn Fn(&RunSpec) -> bool) -> RunSpec + Sync + 'a;
+
+/// An application without its types, so that the test's crate does not compile the search.
+struct TestedApplication<'a> {
+    runner: SearchRunner<'a>,
+    declaration: DeclaredSystem,
+    crash_model: CrashModel,
+    /// The application's configuration, or else openraft's defaults.
+    config: Config,
+    has_own_config: bool,
+    changed_settings: ChangedSettings,
+    serializes_messages: bool,
+    simplify: &'a SimplifyCommands<'a>,
 }
 
-/// Runs the schedules that need none of the `excluded` faults.
-fn check_fixed_schedules(system: &dyn TestedSystem, excluded: &[FaultKindId]) -> Result<ScheduleCounts, Failure> {
-    let count_passed = |schedules: &[Schedule]| {
-        let outcomes = check_schedules(schedules, system, is_safe_and_recovers)?;
-        Ok(outcomes.iter().filter(|outcome| outcome.is_conclusive()).count() as u64)
-    };
-
-    let mut counts = ScheduleCounts::default();
-    let mut enumerated = every_schedule(SMALL_SCHEDULES);
-    enumerated.retain(|schedule| !needs_any(schedule, excluded));
-    if !enumerated.is_empty() {
-        counts.passed += count_passed(&enumerated)?;
-    }
-    if excluded.contains(&FaultKindId::PowerLoss) {
-        return Ok(counts);
-    }
-
-    match count_passed(&power_loss_schedules()) {
-        // A store in memory makes no disk operations to interrupt, so the other schedules must be enough.
-        Err(Failure::Inconclusive { tried, conclusive, .. }) if counts.passed > 0 => {
-            counts.passed += conclusive;
-            counts.missed_power_losses = tried - conclusive;
+impl TestedApplication<'_> {
+    fn search(&self, location: &TestLocation, cases: u32) -> Result<(), Failure> {
+        let mut coverage = check_property(location.file, self, cases)?.without(&STORE_POINTS);
+        if !self.has_snapshots() {
+            coverage = coverage.without(&SNAPSHOT_POINTS);
         }
-        result => counts.passed += result?,
+
+        let excluded_faults = self.excluded_faults();
+        let mut partitions = every_schedule(SMALL_SCHEDULES);
+        partitions.retain(|schedule| !needs_any(schedule, &excluded_faults));
+        let partitions = self.check_schedules(&partitions)?;
+
+        let mut power_losses = ScheduleCounts::default();
+        if !excluded_faults.contains(&FaultKindId::PowerLoss) {
+            power_losses = self.try_schedules(&power_loss_schedules())?;
+        }
+
+        let mut slow_installations = ScheduleCounts::default();
+        if self.has_snapshots()
+            && !SLOW_INSTALLATION_FAULTS
+                .iter()
+                .any(|kind| excluded_faults.contains(kind))
+        {
+            slow_installations = self.try_schedules(&slow_installation_schedules())?;
+        }
+        coverage.check()?;
+
+        let summary = Summary {
+            test: location.function,
+            coverage,
+            partitions,
+            power_losses,
+            slow_installations,
+            excluded_faults,
+            has_own_config: self.has_own_config,
+            changed_settings: self.changed_settings.describe(),
+            has_snapshots: self.has_snapshots(),
+            serializes_messages: self.serializes_messages,
+        };
+        // libtest hides what a passing test prints with `eprintln!`. The summary is informational, so errors are ignored.
+        let _ = std::io::stderr().write_all(summary.to_string().as_bytes());
+        Ok(())
     }
-    Ok(counts)
+
+    fn has_snapshots(&self) -> bool {
+        self.config.snapshot_policy != SnapshotPolicy::Never
+    }
+
+    /// Runs `schedules`, of which half must be conclusive.
+    fn check_schedules(&self, schedules: &[Schedule]) -> Result<ScheduleCounts, Failure> {
+        if schedules.is_empty() {
+            return Ok(ScheduleCounts::default());
+        }
+
+        let outcomes = check_schedules(schedules, self, is_safe_and_recovers)?;
+        let passed = outcomes.iter().filter(|outcome| outcome.is_conclusive()).count();
+        Ok(ScheduleCounts {
+            passed: passed as u64,
+            inconclusive: (outcomes.len() - passed) as u64,
+        })
+    }
+
+    /// Runs `schedules` that need not apply to every store. One in memory has no disk operations to interrupt, for example.
+    fn try_schedules(&self, schedules: &[Schedule]) -> Result<ScheduleCounts, Failure> {
+        match self.check_schedules(schedules) {
+            Err(Failure::Inconclusive { tried, conclusive, .. }) => Ok(ScheduleCounts {
+                passed: conclusive,
+                inconclusive: tried - conclusive,
+            }),
+            result => result,
+        }
+    }
 }
 
 fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
@@ -121,45 +197,20 @@ fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
     bound.is_some_and(|bound| kinds.iter().any(|kind| bound.uses(*kind)))
 }
 
-fn summarize(test: &str, coverage: &Coverage, schedules: &ScheduleCounts, excluded: &[FaultKindId]) -> String {
-    let cases = coverage.cases();
-    let passed = schedules.passed;
-    let mut summary = format!("{test}: {cases} generated cases and {passed} enumerated schedules passed.");
-
-    let covered = coverage.describe_covered(&SUMMARY_POINTS);
-    if !covered.is_empty() {
-        summary += &format!(" Covered: {covered}.");
+impl Runner for &TestedApplication<'_> {
+    fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
+        self.changed_settings.add_run(&spec.settings);
+        self.runner.run(spec, capture)
     }
-
-    let uncovered = coverage.describe_uncovered();
-    if !uncovered.is_empty() {
-        summary += &format!(" Not covered: {uncovered} (run more cases).");
-    }
-    let missed = schedules.missed_power_losses;
-    if missed > 0 {
-        summary += &format!(" Not tested: {missed} schedules of power losses (too few disk operations).");
-    }
-    if !excluded.is_empty() {
-        let names: Vec<String> = excluded.iter().map(ToString::to_string).collect();
-        summary += &format!(" Not tested: {} (see `excluded_faults`).", names.join(", "));
-    }
-    summary
 }
 
-struct TestedApplication<'a, A> {
-    runner: SearchRunner<'a>,
-    declaration: DeclaredSystem,
-    crash_model: CrashModel,
-    factory: fn() -> A,
-}
-
-impl<A: Application> TestedSystem for TestedApplication<'_, A> {
+impl TestedSystem for TestedApplication<'_> {
     fn declaration(&self, _settings: &RunSettings) -> DeclaredSystem {
         self.declaration.clone()
     }
 
     fn runner(&self) -> Box<dyn Runner + '_> {
-        Box::new(self.runner)
+        Box::new(self)
     }
 
     fn options(&self) -> TestOptions {
@@ -174,8 +225,11 @@ impl<A: Application> TestedSystem for TestedApplication<'_, A> {
         self.runner.replay_command(recording)
     }
 
-    fn configure(&self, settings: &mut RunSettings) {
+    fn configure(&self, settings: &mut RunSettings, schedule: &Schedule) {
         settings.crash_model = Some(self.crash_model);
+        if self.has_own_config {
+            settings.pre_vote = Some(schedule.needs_pre_vote());
+        }
     }
 
     fn write_html_report(&self, spec: &RunSpec, recording: &Path) -> Option<PathBuf> {
@@ -183,7 +237,6 @@ impl<A: Application> TestedSystem for TestedApplication<'_, A> {
     }
 
     fn simplify(&self, spec: RunSpec, still_fails: &dyn Fn(&RunSpec) -> bool) -> RunSpec {
-        let application = (self.factory)();
-        commands::simplify(&application.commands(), spec, still_fails)
+        (self.simplify)(spec, still_fails)
     }
 }

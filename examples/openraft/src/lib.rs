@@ -4,7 +4,7 @@
 //! * [`Ledger`] is the state machine, which applies commands and stores snapshots.
 //! * [`FileLog`] stores the vote and the log.
 //!
-//! The binary adds the network and a client.
+//! The package in `server/` adds the network and a client.
 
 mod accounts;
 mod files;
@@ -17,12 +17,25 @@ pub use log::FileLog;
 
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::storage::RaftStateMachine;
-use openraft::{Raft, ReadPolicy};
+use openraft::{Config, Raft, ReadPolicy};
 
 openraft::declare_raft_types!(
     /// The bank's types for openraft. Only entries with a command have an outcome.
     pub TypeConfig: D = Command, R = Option<Outcome>
 );
+
+/// Returns the configuration of every node.
+pub fn raft_config() -> Config {
+    Config {
+        heartbeat_interval: 250,
+        election_timeout_min: 1000,
+        election_timeout_max: 2000,
+        enable_pre_vote: Some(true),
+        // `FileLog::append` waits for its sync. Without this setting, a series of writes delays replication.
+        broadcast_submitted_on_append: Some(true),
+        ..Config::default()
+    }
+}
 
 /// Waits until this node has applied every write that was acknowledged before the call. A read of
 /// [`Ledger::accounts`] that follows is linearizable.

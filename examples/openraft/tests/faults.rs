@@ -26,8 +26,12 @@ impl Application for Bank {
         ]
     }
 
-    async fn state(&self, ledger: &Ledger) -> Accounts {
-        ledger.accounts()
+    async fn state(&self, ledger: &Ledger) -> std::io::Result<Accounts> {
+        Ok(ledger.accounts())
+    }
+
+    fn config(&self) -> Option<openraft::Config> {
+        Some(bank::raft_config())
     }
 }
 

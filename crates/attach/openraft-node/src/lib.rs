@@ -7,8 +7,10 @@
 //! * [`administration`]: passes the membership changes of a scenario to the node.
 //! * [`settings`]: openraft's configuration for a scenario.
 //! * [`debug_hash`]: compares values that implement only `Debug`.
+//! * [`immediate_task`]: reacts to a message at the moment when it is sent.
 
 pub mod administration;
 pub mod debug_hash;
+pub mod immediate_task;
 pub mod observer;
 pub mod settings;

@@ -123,9 +123,13 @@ impl CoverageSummary {
         }
 
         let mut lines = if test.is_scripted {
-            vec![format!("{}: {} seeds passed.", test.libtest_name(), self.seeds)]
+            vec![format!(
+                "{}: {} seeds passed.",
+                test.location.libtest_name(),
+                self.seeds
+            )]
         } else {
-            self.format_lines(&test.libtest_name(), test.scenario)
+            self.format_lines(&test.location.libtest_name(), test.scenario)
         };
         for note in &notes {
             lines.push(format_note(note));

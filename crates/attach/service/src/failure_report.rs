@@ -38,7 +38,7 @@ pub(crate) fn fail(test: &TestSettings, failure: &TestFailure) {
 }
 
 fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
-    let name = test.libtest_name();
+    let name = test.location.libtest_name();
     match failure {
         // Do not wrap a multi-line error. It contains a marker that must stay aligned with the source line above it.
         TestFailure::Harness(reason) if reason.contains('\n') => format!("{name} could not be run:\n{reason}")
@@ -111,7 +111,7 @@ fn format_evidence_and_reduction(failing: &FailingRun) -> Vec<String> {
 }
 
 fn format_headline(test: &TestSettings, failing: &FailingRun) -> String {
-    let name = test.libtest_name();
+    let name = test.location.libtest_name();
     let failed = join_check_names(&failing.failed);
     match &failing.origin {
         RunOrigin::Seed { seed, count, seeds } => {

@@ -379,7 +379,7 @@ impl IsolatedRunner {
         };
 
         command
-            .arg(self.settings.libtest_name())
+            .arg(self.settings.location.libtest_name())
             .args(["--exact", "--nocapture", "--include-ignored"])
             .env(CHILD_VAR, path)
             .stdin(stdin);

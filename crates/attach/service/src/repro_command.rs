@@ -8,7 +8,7 @@ use std::path::Path;
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.
 pub(crate) fn repro_command(test: &TestSettings, variable: &str, value: &str) -> String {
     let package = test.location.package;
-    let name = test.libtest_name();
+    let name = test.location.libtest_name();
     let is_nextest = std::env::var_os("NEXTEST").is_some();
 
     let manifest = std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml"));

@@ -169,7 +169,7 @@ struct ShrinkRunner<'a>(&'a TestDriver);
 
 impl Runner for ShrinkRunner<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
-        let name = self.0.settings().libtest_name();
+        let name = self.0.settings().location.libtest_name();
         self.0.progress.record_run(&format!("{name} failed; minimizing"));
         self.0.run(spec, capture)
     }
@@ -286,7 +286,7 @@ impl TestDriver {
 
     /// Runs the seeds until one fails.
     fn run_seeds(&self, cases: &SeedCases<'_>, seeds: SeedRange, rule: TallyRule) -> SeedResults {
-        let name = self.settings().libtest_name();
+        let name = self.settings().location.libtest_name();
         let mut results = SeedResults {
             tally: SeedTally::new(rule),
             coverage: CoverageSummary::default(),
@@ -514,7 +514,7 @@ impl TestDriver {
 
         // If the recorded violation has vanished, try its faults under other schedules.
         if let Some(investigation) = investigate(self, &recording, replayed.outcome.verdict, has_changed)? {
-            let name = self.settings().libtest_name();
+            let name = self.settings().location.libtest_name();
             eprintln!(
                 "{name}: the replay of {} has no violation; {}",
                 file.display(),

@@ -27,6 +27,16 @@ pub struct TestLocation {
     pub features: &'static [&'static str],
 }
 
+impl TestLocation {
+    /// Returns the test name as used by libtest, without the crate name.
+    pub fn libtest_name(&self) -> String {
+        match self.module.split_once("::") {
+            Some((_crate_name, module)) => format!("{module}::{}", self.function),
+            None => self.function.to_owned(),
+        }
+    }
+}
+
 /// The mechanism that isolates the runs of a test from each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
@@ -104,14 +114,5 @@ impl TestSettings {
     /// Returns the fully qualified test name, as stored in regression files.
     pub(crate) fn qualified_name(&self) -> String {
         format!("{}::{}", self.location.module, self.location.function)
-    }
-
-    /// Returns the test name as used by libtest, without the crate name.
-    pub(crate) fn libtest_name(&self) -> String {
-        let qualified_name = self.qualified_name();
-        let (_crate_name, name) = qualified_name
-            .split_once("::")
-            .expect("a module path should start with the crate name");
-        name.to_owned()
     }
 }

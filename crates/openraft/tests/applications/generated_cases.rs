@@ -1,19 +1,32 @@
 //! The store as an [`Application`].
 
 use crate::store::{Bug, LARGE_VALUE, Put, Store, TypeConfig, Values};
-use crate::{BUG_VAR, assert_reports, injected_bug, test_command};
-use openraft::ReadPolicy;
+use crate::{BUG_VAR, assert_passes, assert_reports, between, injected_bug, test_command};
+use openraft::raft::linearizable_read::LinearizerOption;
+use openraft::storage::RaftStateMachine;
+use openraft::{Config, OptionalSerde, Raft, ReadPolicy, SnapshotPolicy};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use schism_openraft::{Application, Disk, Node};
+use std::collections::BTreeMap;
 use std::error::Error;
+use std::fs::File;
 use std::io;
+use std::process::Command;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const TEST_WITH_BUG: &str = "generated_cases::with_injected_bug";
+/// The variable that selects the application's own configuration.
+const CONFIG_VAR: &str = "INJECTED_CONFIG";
+/// The variable with the path of the file that [`Bug::FailsOnlyOnce`] creates.
+const MARKER_VAR: &str = "INJECTED_MARKER";
 
 /// Whether some node has applied a command. Each run has its own process.
 static HAS_DATA: AtomicBool = AtomicBool::new(false);
+
+/// The command of each client and sequence number.
+static REQUESTS: Mutex<BTreeMap<(u64, u64), Put>> = Mutex::new(BTreeMap::new());
 
 struct KeyValueStore(Option<Bug>);
 
@@ -33,6 +46,11 @@ impl Application for KeyValueStore {
             return Err(io::Error::other("the file is not a database"));
         }
 
+        if self.0 == Some(Bug::FailsOnlyOnce) && is_replacement {
+            let is_first_time = File::create_new(std::env::var(MARKER_VAR).unwrap()).is_ok();
+            assert!(!is_first_time);
+        }
+
         let store = Store::open(disk.keep("store", Default::default), self.0);
         Ok((store.clone(), store))
     }
@@ -41,8 +59,43 @@ impl Application for KeyValueStore {
         vec((0..4u32, 0..1000u64), 1..=3).prop_map(|pairs| Put(pairs.into_iter().collect()))
     }
 
-    async fn state(&self, store: &Store) -> Values {
-        store.values().await
+    async fn state(&self, store: &Store) -> io::Result<Values> {
+        let values = store.values().await;
+        if self.0 == Some(Bug::CannotReadLargeValue) && values.values().any(|value| *value >= LARGE_VALUE) {
+            return Err(io::Error::other("the page is unreadable"));
+        }
+        Ok(values)
+    }
+
+    fn config(&self) -> Option<Config> {
+        let mut config = Config {
+            heartbeat_interval: 500,
+            election_timeout_min: 1500,
+            election_timeout_max: 3000,
+            ..Config::default()
+        };
+        match std::env::var(CONFIG_VAR).ok()?.as_str() {
+            "relaxed reads" => config.enable_relaxed_read = Some(true),
+            "no snapshots" => config.snapshot_policy = SnapshotPolicy::Never,
+            "no elections" => config.enable_elect = false,
+            _ => {}
+        }
+        Some(config)
+    }
+
+    fn add_request_id(&self, command: Put, client: u64, sequence: u64) -> Put {
+        let mut requests = REQUESTS.lock().unwrap();
+        let first = requests.entry((client, sequence)).or_insert_with(|| command.clone());
+        assert_eq!(first.0, command.0, "only a retry should repeat an ID");
+        command
+    }
+
+    fn round_trip<T: OptionalSerde>(&self, message: &T) -> Result<Option<T>, Box<dyn Error>> {
+        let mut json = serde_json::to_string(message)?;
+        if self.0 == Some(Bug::SerializationDropsValues) {
+            json = json.replace(r#""3":"#, r#""2":"#);
+        }
+        Ok(Some(serde_json::from_str(&json)?))
     }
 
     fn invariant(&self, values: &Values) {
@@ -54,11 +107,23 @@ impl Application for KeyValueStore {
 
     async fn read(&self, node: &Node<Self>) -> Result<Values, Box<dyn Error>> {
         let store = node.state_machine().await?;
-        if self.0 != Some(Bug::ReadsLocally) {
-            node.raft().ensure_linearizable(ReadPolicy::ReadIndex).await?;
+        match self.0 {
+            Some(Bug::ReadsLocally) => {}
+            Some(Bug::ReadsWithoutWaiting) => drop(node.raft().get_read_linearizer(ReadPolicy::ReadIndex).await?),
+            _ => confirm_leadership(node.raft()).await?,
         }
         Ok(store.values().await)
     }
+}
+
+/// Like a server that also sends snapshots, this needs to know their type.
+async fn confirm_leadership(
+    raft: &Raft<TypeConfig, impl RaftStateMachine<TypeConfig, SnapshotData = Values>>,
+) -> Result<(), Box<dyn Error>> {
+    // Unless the configuration enables relaxed reads, this is an ordinary one.
+    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_relaxed(true);
+    raft.get_read_linearizer(option).await?.await_ready(raft).await?;
+    Ok(())
 }
 
 #[schism_openraft::test(cases = 100)]
@@ -111,14 +176,85 @@ fn call_that_breaks_the_contract_is_named() {
 }
 
 #[test]
-fn diverging_replica_is_reported_with_its_state() {
-    assert_found(Bug::StoresLocalTime, &["`apply` left another state", "expected: {0: "]);
-    assert_found(Bug::InstallKeepsOldValues, &["`install_snapshot` left another state"]);
+fn difference_after_apply_is_not_a_failure_of_snapshots() {
+    let phrases = [
+        "fails state_machine_safety",
+        "`apply` left another state",
+        "expected: {0: ",
+    ];
+    assert_found(Bug::StoresLocalTime, &phrases);
+}
+
+#[test]
+fn wrong_installation_is_told_from_wrong_snapshot() {
+    for bug in [Bug::InstallKeepsOldValues, Bug::InstallIgnoresValues] {
+        let phrases = ["fails snapshot_agreement", "`install_snapshot` left another state"];
+        let report = assert_reports(&mut test_command(TEST_WITH_BUG, bug), &phrases);
+        assert!(!report.contains("`build_snapshot`"), "{report}");
+    }
+
+    let phrases = ["fails snapshot_agreement", "from `build_snapshot` on n"];
+    let report = assert_reports(&mut test_command(TEST_WITH_BUG, Bug::BuildOmitsKey), &phrases);
+    assert!(!report.contains("`install_snapshot`"), "{report}");
+}
+
+#[test]
+fn state_that_cannot_be_read_is_reported_with_its_error() {
+    assert_found(Bug::CannotReadLargeValue, &["the page is unreadable"]);
+}
+
+#[test]
+fn serialization_that_changes_a_message_is_named() {
+    assert_found(Bug::SerializationDropsValues, &["`round_trip` changed a message"]);
+}
+
+#[test]
+fn failure_that_does_not_repeat_is_reported_as_nondeterminism() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = test_command(TEST_WITH_BUG, Bug::FailsOnlyOnce);
+    command.env(MARKER_VAR, dir.path().join("marker"));
+    assert_reports(&mut command, &["has no verdict: not deterministic: first violation"]);
+}
+
+/// Returns the command that runs a few cases of the correct store with a configuration of its own.
+fn with_config(name: &str) -> Command {
+    let mut command = test_command(TEST_WITH_BUG, Bug::IgnoresMembership);
+    command
+        .env_remove(BUG_VAR)
+        .env(CONFIG_VAR, name)
+        .env("PROPTEST_CASES", "20");
+    command
+}
+
+#[test]
+fn summary_lists_changed_settings_and_what_was_not_tested() {
+    let phrases = [
+        "of the cases and 32 of the schedules",
+        "snapshot installation that outlasts an election (4)",
+        "Changed in `config`: heartbeat_interval 50 (from 500)",
+        "snapshot_policy 1 to 5000 (from 5000)",
+        "no file was simulated",
+    ];
+    let summary = assert_passes(&mut with_config("relaxed reads"), &phrases);
+    assert!(!summary.contains("serialization"), "{summary}");
+}
+
+#[test]
+fn configuration_of_the_application_is_used() {
+    let phrases = ["snapshots, because `snapshot_policy` is `Never`"];
+    assert_passes(
+        with_config("no snapshots").env(BUG_VAR, Bug::BuildOmitsKey.to_string()),
+        &phrases,
+    );
+    assert_reports(&mut with_config("no elections"), &["set `enable_elect`"]);
 }
 
 #[test]
 fn storage_calls_overlap() {
-    assert_found(Bug::SnapshotTakesLockTwice, &["`install_snapshot` left another state"]);
+    assert_found(
+        Bug::SnapshotTakesLockTwice,
+        &["from `build_snapshot`", "its data does not match its metadata"],
+    );
     assert_found(
         Bug::OlderSnapshotReplacesNewer,
         &["`get_current_snapshot` returned a snapshot up to"],
@@ -131,10 +267,9 @@ fn results_must_follow_the_committed_order() {
         Bug::RespondsFromStartOfBatch,
         &["fails linearizability", "got another response"],
     );
-    assert_found(
-        Bug::ReadsLocally,
-        &["fails linearizability", "a read returned the state"],
-    );
+    for bug in [Bug::ReadsLocally, Bug::ReadsWithoutWaiting] {
+        assert_found(bug, &["fails linearizability", "a read returned the state"]);
+    }
 }
 
 #[test]
@@ -147,7 +282,7 @@ fn panic_is_reported_with_its_location() {
 
 #[test]
 fn thread_leaves_no_verdict() {
-    assert_found(Bug::StartsThread, &["has no verdict", "use `std::fs`"]);
+    assert_found(Bug::StartsThread, &["has no verdict", "threads = true"]);
 }
 
 #[test]
@@ -208,10 +343,4 @@ fn variables_that_test_nothing_are_rejected() {
         let mut command = test_command(TEST_WITH_BUG, Bug::IgnoresMembership);
         assert_reports(command.env_remove(BUG_VAR).env(name, value), &[message]);
     }
-}
-
-/// Returns the part of `text` between `start` and the next `end`.
-fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
-    let (_, rest) = text.split_once(start).expect(text);
-    rest.split_once(end).expect(text).0
 }

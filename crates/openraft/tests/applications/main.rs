@@ -2,9 +2,13 @@
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
+#[cfg(target_arch = "x86_64")]
+mod flushers;
 mod generated_cases;
 mod own_network;
 mod store;
+#[cfg(target_arch = "x86_64")]
+mod threads;
 
 use std::process::Command;
 use store::Bug;
@@ -35,10 +39,28 @@ fn assert_reports(command: &mut Command, phrases: &[&str]) -> String {
     let output = command.output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(!output.status.success(), "{report}");
+    assert_contains(&report, phrases)
+}
 
-    let line = report.split_whitespace().collect::<Vec<_>>().join(" ");
+/// Checks that `command` passes with a summary that has all `phrases`, and returns that summary on one line.
+#[track_caller]
+fn assert_passes(command: &mut Command, phrases: &[&str]) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    assert_contains(&String::from_utf8_lossy(&output.stderr), phrases)
+}
+
+#[track_caller]
+fn assert_contains(text: &str, phrases: &[&str]) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in phrases {
-        assert!(line.contains(phrase), "`{phrase}` is not in this report:\n{report}");
+        assert!(line.contains(phrase), "`{phrase}` is not in this output:\n{text}");
     }
     line
+}
+
+/// Returns the part of `text` between `start` and the next `end`.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
+    let (_, rest) = text.split_once(start).expect(text);
+    rest.split_once(end).expect(text).0
 }

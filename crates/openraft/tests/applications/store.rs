@@ -19,7 +19,7 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{fmt, io};
-use tokio::sync::RwLock;
+use tokio::sync::{RwLock, oneshot};
 
 const FLUSH_LATENCY: Duration = Duration::from_millis(5);
 
@@ -30,6 +30,7 @@ pub(crate) const LARGE_VALUE: u64 = 900;
 #[derive(Debug, Clone, Copy, PartialEq, strum::Display, strum::EnumString)]
 pub(crate) enum Bug {
     EntriesNotFlushed,
+    EntriesNotSynced,
     VoteNotRestored,
     PurgeNotRestored,
     SnapshotNotRestored,
@@ -38,6 +39,8 @@ pub(crate) enum Bug {
     StoresLocalTime,
     IgnoresMembership,
     InstallKeepsOldValues,
+    InstallIgnoresValues,
+    BuildOmitsKey,
     SnapshotTakesLockTwice,
     OlderSnapshotReplacesNewer,
     RespondsFromStartOfBatch,
@@ -47,6 +50,12 @@ pub(crate) enum Bug {
     InvariantForbidsLargeValue,
     StartsThread,
     CannotOpenNewDisk,
+    CannotReadLargeValue,
+    ReadsWithoutWaiting,
+    SerializationDropsValues,
+    FailsOnlyOnce,
+    KeepsMemory,
+    SharesStateMachine,
 }
 
 openraft::declare_raft_types!(
@@ -75,27 +84,52 @@ impl fmt::Display for Put {
 }
 
 /// The data that survives a crash once it is flushed.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct PersistentState {
     vote: Option<VoteOf<TypeConfig>>,
     purged: Option<LogId>,
     /// The entries as JSON, so that each read orders their maps differently.
     entries: BTreeMap<u64, Arc<str>>,
-    snapshot: Option<Snapshot>,
+    snapshot: Option<(SnapshotMetaOf<TypeConfig>, Values)>,
 }
+
+/// A request to save the content that `buffer` has by then.
+pub(crate) struct Flush {
+    pub buffer: Arc<Mutex<PersistentState>>,
+    pub needs_sync: bool,
+    pub callback: Box<dyn FnOnce(io::Result<()>) + Send>,
+}
+
+/// Performs a flush, now or in the background.
+pub(crate) type Flusher = Arc<dyn Fn(Flush) + Send + Sync>;
 
 /// The log and the state machine of one process.
 #[derive(Clone)]
 pub(crate) struct Store {
     buffer: Arc<Mutex<PersistentState>>,
-    disk: Arc<Mutex<PersistentState>>,
+    flusher: Flusher,
     applied: Arc<RwLock<Snapshot>>,
     bug: Option<Bug>,
 }
 
 impl Store {
+    /// Opens a store whose `disk` is in memory.
     pub(crate) fn open(disk: Arc<Mutex<PersistentState>>, bug: Option<Bug>) -> Store {
-        let mut restored = disk.lock().unwrap().clone();
+        let restored = disk.lock().unwrap().clone();
+        let flusher = move |flush: Flush| {
+            let disk = disk.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(FLUSH_LATENCY).await;
+                if flush.needs_sync {
+                    *disk.lock().unwrap() = flush.buffer.lock().unwrap().clone();
+                }
+                (flush.callback)(Ok(()));
+            });
+        };
+        Store::new(restored, Arc::new(flusher), bug)
+    }
+
+    pub(crate) fn new(mut restored: PersistentState, flusher: Flusher, bug: Option<Bug>) -> Store {
         match bug {
             Some(Bug::VoteNotRestored) => restored.vote = None,
             Some(Bug::PurgeNotRestored) => restored.purged = None,
@@ -110,7 +144,7 @@ impl Store {
         };
         Store {
             buffer: Arc::new(Mutex::new(restored)),
-            disk,
+            flusher,
             applied: Arc::new(RwLock::new(empty)),
             bug,
         }
@@ -129,19 +163,19 @@ impl Store {
     }
 
     async fn flush(&self) -> io::Result<()> {
-        tokio::time::sleep(FLUSH_LATENCY).await;
-        *self.disk.lock().unwrap() = self.buffer().clone();
-        Ok(())
+        let (sender, result) = oneshot::channel();
+        (self.flusher)(Flush {
+            buffer: self.buffer.clone(),
+            needs_sync: true,
+            callback: Box::new(|result| drop(sender.send(result))),
+        });
+        result.await.map_err(io::Error::other)?
     }
 
     async fn save_snapshot(&self, snapshot: Snapshot) -> io::Result<()> {
-        let current = self
-            .buffer()
-            .snapshot
-            .as_ref()
-            .and_then(|current| current.meta.last_log_id);
+        let current = self.buffer().snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id);
         if snapshot.meta.last_log_id > current || self.has(Bug::OlderSnapshotReplacesNewer) {
-            self.buffer().snapshot = Some(snapshot);
+            self.buffer().snapshot = Some((snapshot.meta, snapshot.snapshot));
         }
         self.flush().await
     }
@@ -221,8 +255,11 @@ impl RaftLogStorage<TypeConfig> for Store {
         if self.has(Bug::EntriesNotFlushed) {
             callback.io_completed(Ok(()));
         } else {
-            let store = self.clone();
-            tokio::spawn(async move { callback.io_completed(store.flush().await) });
+            (self.flusher)(Flush {
+                buffer: self.buffer.clone(),
+                needs_sync: !self.has(Bug::EntriesNotSynced),
+                callback: Box::new(|result| callback.io_completed(result)),
+            });
         }
         Ok(())
     }
@@ -257,6 +294,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         if self.store.has(Bug::SnapshotTakesLockTwice) {
             self.snapshot.meta = self.store.applied.read().await.meta.clone();
             self.snapshot.snapshot = self.store.values().await;
+        }
+        if self.store.has(Bug::BuildOmitsKey) {
+            self.snapshot.snapshot.remove(&0);
         }
 
         self.store.save_snapshot(self.snapshot.clone()).await?;
@@ -303,20 +343,24 @@ impl RaftStateMachine<TypeConfig> for Store {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<TypeConfig>, mut values: Values) -> io::Result<()> {
-        if self.has(Bug::InstallKeepsOldValues) {
-            values.extend(self.values().await);
-        }
-
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<TypeConfig>, values: Values) -> io::Result<()> {
         let snapshot = Snapshot {
             meta: meta.clone(),
             snapshot: values,
         };
-        *self.applied.write().await = snapshot.clone();
+
+        let mut installed = snapshot.clone();
+        match self.bug {
+            Some(Bug::InstallKeepsOldValues) => installed.snapshot.extend(self.values().await),
+            Some(Bug::InstallIgnoresValues) => installed.snapshot = self.values().await,
+            _ => {}
+        }
+        *self.applied.write().await = installed;
         self.save_snapshot(snapshot).await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(self.buffer().snapshot.clone())
+        let saved = self.buffer().snapshot.clone();
+        Ok(saved.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }

@@ -198,7 +198,8 @@ pub enum CheckName {
     LogMatching,
     /// A committed entry is in the log of every later leader (Raft paper, section 5.4).
     LeaderCompleteness,
-    /// No two nodes apply different entries at the same index (Raft paper, section 5.4.3).
+    /// No two nodes apply different entries at the same index, or reach different states by applying the same entries
+    /// (Raft paper, sections 2 and 5.4.3).
     StateMachineSafety,
     /// A committed entry never changes.
     CommittedImmutable,

@@ -94,7 +94,10 @@ impl CheckName {
                 "A leader has every committed entry. A node votes only for a candidate whose last entry has a later \
                  term than its own, or the same term and at least the same index (Raft paper, section 5.4.1)."
             }
-            StateMachineSafety => "All nodes apply the same committed entries, in order (Raft paper, section 5.4.3).",
+            StateMachineSafety => {
+                "All nodes apply the same committed entries, in order, and so reach the same states (Raft paper, \
+                 sections 2 and 5.4.3)."
+            }
             CommittedImmutable => {
                 "A committed entry is never deleted or replaced, and a node applies only committed entries (Raft \
                  paper, sections 5.3 and 5.4)."

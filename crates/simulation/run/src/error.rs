@@ -91,7 +91,7 @@ impl From<SimulationError> for RunError {
             SimulationError::Stopped => ErrorClass::Cancelled,
             SimulationError::Host(_) => ErrorClass::Panicked,
             SimulationError::Aborted(cause, _) => match cause {
-                AbortCause::SimulatorLimit => ErrorClass::SimulatorLimit,
+                AbortCause::SimulatorLimit | AbortCause::Threads => ErrorClass::SimulatorLimit,
                 AbortCause::MissingRequirement => ErrorClass::MissingRequirement,
                 AbortCause::NoMountNamespace => ErrorClass::NoMountNamespace,
                 AbortCause::UnusableSystem => ErrorClass::UnusableSystem,

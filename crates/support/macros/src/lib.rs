@@ -8,7 +8,9 @@ use quote::{quote, quote_spanned};
 use std::num::NonZeroU32;
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
-use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, LitStr, MetaNameValue, ReturnType, Token, parse_macro_input};
+use syn::{
+    Error, Expr, FnArg, ItemFn, Lit, LitBool, LitInt, LitStr, MetaNameValue, ReturnType, Token, parse_macro_input,
+};
 
 /// The number of nodes in a scripted test that sets neither `nodes` nor `scenario`.
 const DEFAULT_NODES: u16 = 3;
@@ -49,16 +51,24 @@ pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 
 /// Turns a function that returns a `schism_openraft::Application` into a property test. It is called once for each run.
 ///
-/// The only argument, `cases = 300`, is the number of conclusive cases to generate, unless overridden by `PROPTEST_CASES`.
+/// # Arguments
+///
+/// * `cases = 300`: the number of conclusive cases to generate, unless overridden by `PROPTEST_CASES`.
+/// * `threads = true`: runs the storage of each node in a simulated process, in which it may start threads, block and call
+///   C code. That process calls the function too. This needs the feature `threads`.
 #[proc_macro_attribute]
 pub fn openraft_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut cases = DEFAULT_CASES;
+    let mut has_threads = false;
     let parser = syn::meta::parser(|argument| {
-        if !argument.path.is_ident("cases") {
-            return Err(argument.error("expected cases = 300"));
+        if argument.path.is_ident("cases") {
+            let number: LitInt = argument.value()?.parse()?;
+            cases = number.base10_parse::<NonZeroU32>()?.get();
+        } else if argument.path.is_ident("threads") {
+            has_threads = argument.value()?.parse::<LitBool>()?.value;
+        } else {
+            return Err(argument.error("expected cases = 300 or threads = true"));
         }
-        let number: LitInt = argument.value()?.parse()?;
-        cases = number.base10_parse::<NonZeroU32>()?.get();
         Ok(())
     });
     parse_macro_input!(arguments with parser);
@@ -70,9 +80,14 @@ pub fn openraft_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     };
     let name = &function.sig.ident;
     let module = quote!(::schism_openraft::__private);
+    let run_test = if has_threads {
+        quote!(#module::run_test_with_threads!)
+    } else {
+        quote!(#module::run_test)
+    };
     let run_test = quote! {
         #factory
-        #module::run_test(location, #cases, #name);
+        #run_test(location, #cases, #name);
     };
     test_function(&function, &module, &run_test).into()
 }

@@ -229,7 +229,7 @@ fn limits_are_not_verdicts() {
     assert_not_run(
         "generated",
         "thread",
-        "used host.data_dir() of n1, so the run cannot be repeated",
+        "used its data directory, so the run cannot be repeated; use `std::fs`",
     );
     assert_not_run(
         "scripted",

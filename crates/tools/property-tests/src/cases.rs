@@ -75,7 +75,10 @@ impl CaseResults {
                 self.failing = Some(FailingCase {
                     number: self.tally.seeds,
                     schedule: schedule.clone(),
-                    error: result.as_ref().err().cloned(),
+                    result: match result {
+                        Ok(run) => Ok(run.outcome.to_recorded_verdict()),
+                        Err(error) => Err(error.clone()),
+                    },
                 });
             }
         }

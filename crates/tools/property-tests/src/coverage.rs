@@ -20,6 +20,7 @@ const ALL_FAULTS_DILUTION: f64 = 4.0;
 pub struct Coverage {
     focus: Focus,
     cases: u32,
+    inconclusive_cases: u32,
     /// The points that the cases must reach.
     points: Vec<CoveragePoint>,
     counts: CoverageCounts,
@@ -34,6 +35,7 @@ impl Coverage {
         Coverage {
             focus,
             cases: 0,
+            inconclusive_cases: 0,
             points,
             counts: CoverageCounts::default(),
         }
@@ -42,6 +44,10 @@ impl Coverage {
     pub(crate) fn add(&mut self, hits: &BTreeMap<CoveragePoint, u64>) {
         self.cases += 1;
         self.counts.add_run(hits);
+    }
+
+    pub(crate) fn add_inconclusive(&mut self) {
+        self.inconclusive_cases += 1;
     }
 
     /// Removes the points that the system cannot reach.
@@ -54,6 +60,11 @@ impl Coverage {
     /// Returns the number of conclusive cases.
     pub fn cases(&self) -> u32 {
         self.cases
+    }
+
+    /// Returns the number of cases that did not test their faults, and so count for no point.
+    pub fn inconclusive_cases(&self) -> u32 {
+        self.inconclusive_cases
     }
 
     /// Lists those of `points` that some cases reached, each with the number of these cases.

@@ -3,6 +3,7 @@
 use crate::scenario_builder::Schedule;
 use crate::tested_system::TestedSystem;
 use schism_run::{ErrorClass, RunError, RunOutcome};
+use schism_scenario::RecordedVerdict;
 use schism_scenario::shrink::FailedCheck;
 use schism_search::failure::{FAILURE_CAPTURE, FailureRecorder, SaveError};
 use schism_search::runner::determinism;
@@ -71,8 +72,8 @@ pub(crate) struct FailingCase {
     /// The position of the case in its test, counted from 1.
     pub number: u64,
     pub schedule: Schedule,
-    /// The error of a run that has not completed.
-    pub error: Option<RunError>,
+    /// The verdict of its run, or the error if that has not completed.
+    pub result: Result<RecordedVerdict, RunError>,
 }
 
 impl Failure {
@@ -90,11 +91,13 @@ impl FailedCase {
     fn new(system: &dyn TestedSystem, case: FailingCase, options: TestOptions) -> Result<FailedCase, RunError> {
         let runner = system.runner();
         let spec = system.generate(&case.schedule)?;
-        let result = match case.error {
-            // Repeating a run that hangs would take minutes.
-            Some(error) => Err(error),
-            None => runner.run(&spec, FAILURE_CAPTURE),
-        };
+        // Repeating a run that hangs would take minutes.
+        let result = case.result.and_then(|verdict| {
+            let run = runner.run(&spec, FAILURE_CAPTURE)?;
+            determinism::check_verdict(&verdict, &run, NONDETERMINISM_REMEDY)
+                .map_err(|difference| RunError::new(ErrorClass::UnusableSystem, difference))?;
+            Ok(run)
+        });
 
         let recorder = FailureRecorder {
             runner: &*runner,

@@ -29,7 +29,7 @@ pub use cluster::{ClockRate, Cluster, clusters};
 pub use coverage::Coverage;
 pub use failure::{FailedCase, Failure};
 pub use scenario_builder::{FIRST_LEADER, ScenarioBuilder, Schedule};
-pub use schedules::{check_schedules, every_schedule, power_loss_schedules};
+pub use schedules::{check_schedules, every_schedule, power_loss_schedules, slow_installation_schedules};
 pub use search::check_property;
 pub use step_lists::steps;
 pub use testbed::Testbed;

@@ -1,6 +1,7 @@
 //! The parts of scenarios that generated cases and fixed schedules share.
 
 use crate::cluster::ClockRate;
+use crate::step_lists::needs_pre_vote;
 use schism_faults::schedule::{Fault, FaultKind, Target};
 use schism_faults::step::Step;
 use schism_scenario::{RunSettings, Scenario, SwarmConfig, WorkloadConfig};
@@ -39,6 +40,11 @@ impl Schedule {
             ends_idle: false,
             seed,
         }
+    }
+
+    /// Returns whether Raft stays available only with [pre-vote](crate::Cluster::pre_vote), because partitions last.
+    pub fn needs_pre_vote(&self) -> bool {
+        needs_pre_vote(&self.steps)
     }
 }
 

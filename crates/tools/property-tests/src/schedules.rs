@@ -6,8 +6,10 @@ use crate::scenario_builder::{BASE, ScenarioBuilder, Schedule};
 use crate::tested_system::TestedSystem;
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::PowerLoss;
+use schism_faults::step::{Action, End, Node, Nodes, Occurrence, Start, Step};
+use schism_faults::trigger::TriggerEvent;
 use schism_run::RunOutcome;
-use schism_scenario::Scenario;
+use schism_scenario::{CoveragePoint, Scenario};
 use schism_search::tally::SearchKind;
 use schism_search::{Search, SearchControl};
 
@@ -19,6 +21,14 @@ const POWER_LOSS_MS: u64 = 250;
 const RESTART_MS: u64 = 20;
 /// The time by which a cluster has formed.
 const FORMED_MS: u64 = 100;
+/// The time in which the others purge the entries that a crashed follower lacks.
+const LAG_MS: u64 = 500;
+/// The longest wait for the leader to send a snapshot.
+const SNAPSHOT_TIMEOUT_MS: u64 = 800;
+/// The duration of a slow disk, which leaves time for several elections.
+const SLOW_DISK_MS: u64 = 1000;
+/// The time that the slow disk adds to each operation.
+const SLOW_DISK_EXTRA_MS: u64 = 40;
 
 /// Returns every fault schedule within `bound`, which has the syntax of `schism sweep --enumerate`.
 ///
@@ -76,6 +86,49 @@ fn lose_power_in_turn(at_operation: u64) -> ScenarioBuilder {
     scenario.workload.operations = 120;
     scenario.set_clients(6);
     scenario
+}
+
+/// Returns schedules in which a follower with a slow disk needs a snapshot, and the others elect a leader while it
+/// installs that. A schedule is inconclusive unless the installation lasts until then.
+pub fn slow_installation_schedules() -> Vec<Schedule> {
+    let follower = Nodes::One(Node::Index(4));
+    let next = |event| Occurrence {
+        event,
+        timeout_ms: SNAPSHOT_TIMEOUT_MS,
+        delay_ms: 0,
+    };
+
+    // The three other nodes are a majority.
+    let mut scenario = ScenarioBuilder::new(5);
+    scenario.snapshot_often();
+    scenario.steps = vec![
+        Step {
+            start: Start::AfterMs(FORMED_MS),
+            action: Action::Crash,
+            target: follower.clone(),
+            end: End::AfterMs(LAG_MS),
+        },
+        Step {
+            start: Start::AfterPreviousEndAt(next(TriggerEvent::SnapshotSent)),
+            action: Action::SlowDisk {
+                extra_ms: SLOW_DISK_EXTRA_MS,
+            },
+            target: follower,
+            end: End::AfterMs(SLOW_DISK_MS),
+        },
+        Step {
+            start: Start::At(next(TriggerEvent::SnapshotArriving)),
+            action: Action::Crash,
+            target: Nodes::One(Node::Leader),
+            end: End::AfterMs(SLOW_DISK_MS),
+        },
+    ];
+
+    let mut schedules: Vec<_> = (1..=4).map(|seed| scenario.to_schedule(seed)).collect();
+    for schedule in &mut schedules {
+        schedule.scenario.coverage = vec![CoveragePoint::ElectionDuringSnapshotInstall];
+    }
+    schedules
 }
 
 /// Checks that the outcome of `system` `holds` under each schedule, and returns the outcomes.

@@ -50,10 +50,10 @@ impl Progress {
     /// Adds a case for which the tally has returned `report`.
     fn add(&mut self, schedule: &Schedule, report: SeedReport, result: &Result<RunSummary, RunError>) {
         self.tried.push(Fingerprint::of(schedule));
-        if let Ok(run) = result
-            && report.class == SeedClass::Expected
-        {
-            self.coverage.add(&run.coverage);
+        match (report.class, result) {
+            (SeedClass::Expected, Ok(run)) => self.coverage.add(&run.coverage),
+            (SeedClass::Inconclusive, _) => self.coverage.add_inconclusive(),
+            _ => {}
         }
         self.results.add(schedule, report, result);
     }
@@ -115,7 +115,7 @@ impl<'a> Testbed<'a> {
 
         // After a failure, proptest is shrinking it.
         if let Some(failing) = &mut progress.results.failing {
-            if failing.error.is_some() {
+            if failing.result.is_err() {
                 return Err(TestCaseError::reject("an earlier run has not completed"));
             }
 
@@ -123,6 +123,7 @@ impl<'a> Testbed<'a> {
             let run = result.map_err(|error| TestCaseError::reject(error.to_string()))?;
             if !is_safe_and_recovers(&run.outcome) {
                 failing.schedule = schedule;
+                failing.result = Ok(run.outcome.to_recorded_verdict());
             }
             return Ok(run.outcome);
         }

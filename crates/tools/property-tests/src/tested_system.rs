@@ -42,8 +42,8 @@ pub trait TestedSystem: Sync {
     /// Returns the shell command that replays `recording`.
     fn replay_command(&self, recording: &Path) -> String;
 
-    /// Changes the settings that the system chooses for itself.
-    fn configure(&self, _settings: &mut RunSettings) {}
+    /// Changes the settings that the system chooses for itself, for the run of `schedule`.
+    fn configure(&self, _settings: &mut RunSettings, _schedule: &Schedule) {}
 
     /// Writes the HTML report of `recording`, whose run is `spec`, if the user has asked for one.
     fn write_html_report(&self, _spec: &RunSpec, _recording: &Path) -> Option<PathBuf> {
@@ -61,7 +61,7 @@ pub trait TestedSystem: Sync {
     /// Returns an error if the scenario is invalid, or if the system does not support it.
     fn generate(&self, schedule: &Schedule) -> Result<RunSpec, RunError> {
         let mut scenario = schedule.scenario.clone();
-        self.configure(&mut scenario.settings);
+        self.configure(&mut scenario.settings, schedule);
 
         let declaration = self.declaration(&scenario.settings);
         for (node, rate) in (1..).map(HostId).zip(&schedule.clocks) {

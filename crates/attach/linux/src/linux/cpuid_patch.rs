@@ -9,9 +9,10 @@ use crate::ProcessError;
 use crate::error::cannot;
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
-use gimli::{BaseAddresses, CieOrFde, EhFrame, UnwindSection};
+use gimli::{BaseAddresses, CieOrFde, CommonInformationEntry, EhFrame, UnwindSection};
 use iced_x86::{Code, Decoder, DecoderOptions};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -113,7 +114,7 @@ fn find_in_file(path: &Path) -> Option<Vec<u64>> {
     let mut files = SCANNED_FILES.lock().ok()?;
     files
         .entry(version)
-        .or_insert_with(|| find_instructions(&std::fs::read(path).ok()?))
+        .or_insert_with(|| find_instructions(&raw::map_code_file(path).ok()?))
         .clone()
 }
 
@@ -128,10 +129,12 @@ fn find_instructions(file: &[u8]) -> Option<Vec<u64>> {
     let mut functions = listed.unwrap_or_default();
     functions.extend(go.unwrap_or_default());
 
+    // Each run of a test is a new process, and so repeats this search.
+    let finder = memchr::memmem::Finder::new(&CPUID);
     let mut offsets = Vec::new();
     for function in functions {
         let code = file.get(function.clone())?;
-        if !code.windows(CPUID.len()).any(|bytes| bytes == CPUID) {
+        if finder.find(code).is_none() {
             continue;
         }
 
@@ -162,10 +165,16 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
     let bases = BaseAddresses::default().set_eh_frame(header.sh_addr);
     let mut entries = table.entries(&bases);
 
+    // Many functions share each of these.
+    let mut common_entries = BTreeMap::new();
     let mut functions = Vec::new();
     while let Some(entry) = entries.next().ok()? {
         let CieOrFde::Fde(entry) = entry else { continue };
-        let function = entry.parse(EhFrame::cie_from_offset).ok()?;
+        let function = entry.parse(|table, bases, offset| match common_entries.entry(offset.0) {
+            Entry::Occupied(known) => Ok(CommonInformationEntry::clone(known.get())),
+            Entry::Vacant(unknown) => Ok(unknown.insert(table.cie_from_offset(bases, offset)?).clone()),
+        });
+        let function = function.ok()?;
         let start = function.initial_address();
         let segment = segments
             .iter()

@@ -1,5 +1,6 @@
 //! The unsafe code of this crate.
 
+use memmap2::Mmap;
 use nix::errno::Errno;
 use nix::libc::{self, c_uint, c_void};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
@@ -12,6 +13,7 @@ use std::cell::Cell;
 use std::fs::File;
 use std::num::NonZero;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 use std::ptr::NonNull;
 use std::sync::OnceLock;
@@ -134,6 +136,14 @@ impl Drop for SharedPage {
         // SAFETY: `self` owns the mapping, and no reference to it outlives `self`.
         let _ = unsafe { munmap(self.0, PAGE_BYTES) };
     }
+}
+
+/// Maps the executable or the library at `path`, of which a traced process has mapped the code.
+pub(super) fn map_code_file(path: &Path) -> std::io::Result<Mmap> {
+    let file = File::open(path)?;
+    // SAFETY: The file must not change, which the process that runs it already relies on. Installers and linkers replace
+    // such a file with a new one, and no traced process runs while the simulator reads the mapping.
+    unsafe { Mmap::map(&file) }
 }
 
 /// Makes the calling thread the tracer of the process that `command` starts. The process stops before its first

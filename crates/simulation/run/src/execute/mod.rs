@@ -9,7 +9,7 @@ use crate::systems::{ExecutorRequirement, SystemProperties};
 use crate::verdict::{checks, unsupported_calls};
 use crate::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
 use schism_scenario::{HostSettings, RunSpec};
-use schism_sim::sim::{SimulationError, SimulatorKind, simulate_while};
+use schism_sim::sim::{AbortCause, SimulationError, SimulatorKind, simulate_while};
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -115,7 +115,10 @@ fn simulate_and_check(
 
     let is_cancelled = || hooks.should_continue.is_some_and(|should_continue| !should_continue());
     let keep_running = || !is_cancelled() && cluster.external_failure().is_none();
-    let simulated = simulate_while(&plan.spec, &clients, &keep_running);
+    let mut simulated = simulate_while(&plan.spec, &clients, &keep_running);
+    if let Err(SimulationError::Aborted(AbortCause::Threads, reason)) = &mut simulated {
+        *reason = format!("{reason}; {}", cluster.thread_remedy());
+    }
 
     if is_interactive {
         plan.load.script = clients.take_sale_script();

@@ -83,6 +83,12 @@ pub trait Cluster: SystemUnderTest {
         None
     }
 
+    /// Returns the advice for a node that needs other threads than the simulator's.
+    fn thread_remedy(&self) -> &'static str {
+        "use `std::fs` on the node's own thread instead of `tokio::fs`, `spawn_blocking` or `block_in_place`, or run the \
+         service's binary with `Program`, which simulates its threads"
+    }
+
     /// Returns the first response that no correct system gives.
     fn invalid_response(&self) -> Option<NodePanic> {
         None

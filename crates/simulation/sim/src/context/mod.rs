@@ -139,6 +139,9 @@ impl RunContext {
 pub enum AbortCause {
     /// The system does something that is not simulated.
     SimulatorLimit,
+    /// Code in the simulator's process needs other threads, which the seed does not control. The reason has no remedy,
+    /// because that depends on the kind of system.
+    Threads,
     /// The machine lacks a program, a device or a permission.
     MissingRequirement,
     /// A node needs a data directory, but this process may not mount file systems.

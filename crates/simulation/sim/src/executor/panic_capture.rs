@@ -35,13 +35,16 @@ const EXPLANATIONS: [(&[&str], &str); 4] = [
          or use `try_init`",
     ),
     (
-        &[
-            "start a runtime from within a runtime",
-            "blocking only when running on the multi-threaded runtime",
-        ],
-        "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or \
-         `block_in_place`",
+        &["start a runtime from within a runtime"],
+        "a node runs on the simulator's runtime; use `.await` instead of `block_on`",
     ),
+];
+
+/// A part of the message with which `block_in_place` panics on a runtime without worker threads, in new and old releases of
+/// tokio.
+pub(crate) const BLOCK_IN_PLACE_PANICS: [&str; 2] = [
+    "cannot call `block_in_place` from",
+    "blocking only when running on the multi-threaded runtime",
 ];
 
 thread_local! {

@@ -1,7 +1,8 @@
 //! Process state shared with the simulator: pauses, halts, panics and pending power losses.
 
 use super::pause_gate::PauseGate;
-use crate::context::RunContext;
+use crate::context::{AbortCause, RunContext};
+use crate::executor::panic_capture::BLOCK_IN_PLACE_PANICS;
 use crate::host::unsupported_calls::{CallRecord, UnsupportedCall, describe_calls};
 use crate::mutex::lock;
 use litemap::LiteMap;
@@ -270,6 +271,14 @@ impl ProcessTable {
         // The message of a panic in a halted process is not captured.
         if message.is_empty() && self.is_halted(host) {
             return;
+        }
+
+        if let PanicOrigin::Source(location) = &origin
+            && BLOCK_IN_PLACE_PANICS.iter().any(|part| message.contains(part))
+        {
+            let name = self.context.host_name(host);
+            let reason = format!("{name} called `block_in_place` at {location}, which needs worker threads");
+            self.context.abort(AbortCause::Threads, reason);
         }
 
         self.context.recorder().record(host, EventKind::Panic);

@@ -7,7 +7,7 @@ use super::{Capture, RunSummary, Runner};
 use schism_report::event_format::describe_digest_mismatch;
 use schism_report::recording_file::decode_trace;
 use schism_run::RunError;
-use schism_scenario::{Recording, RunSpec};
+use schism_scenario::{RecordedVerdict, Recording, RunSpec};
 
 /// The diagnosis if programs that run as simulated processes are not deterministic.
 pub const PROGRAM_NONDETERMINISM: &str = "two runs differ, which is a limit of the simulator and not a verdict \
@@ -45,11 +45,7 @@ pub fn check(
         trace: first.trace.is_some(),
         ..Capture::default()
     };
-    let remedy = if first.inputs.has_processes() {
-        PROGRAM_NONDETERMINISM
-    } else {
-        remedy
-    };
+    let remedy = select_remedy(first, remedy);
     let check_rerun_of_spec = || compare(first, runner.run(spec, capture), remedy);
 
     let Some(recording) = &first.recording else {
@@ -63,6 +59,30 @@ pub fn check(
     // The recording is at fault only if the run itself can be repeated.
     check_rerun_of_spec()?;
     Err(divergence)
+}
+
+/// Checks that `second` has the verdict of the `first` run of its spec. `remedy` is as for [`check`].
+///
+/// # Errors
+/// Returns the difference.
+pub fn check_verdict(first: &RecordedVerdict, second: &RunSummary, remedy: &'static str) -> Result<(), Nondeterminism> {
+    let repeated = second.outcome.to_recorded_verdict();
+    if repeated == *first {
+        return Ok(());
+    }
+
+    Err(Nondeterminism {
+        difference: describe_verdicts(first, &repeated),
+        remedy: select_remedy(second, remedy),
+    })
+}
+
+fn select_remedy(run: &RunSummary, in_process_remedy: &'static str) -> &'static str {
+    if run.inputs.has_processes() {
+        PROGRAM_NONDETERMINISM
+    } else {
+        in_process_remedy
+    }
 }
 
 /// Runs `recording` as if it had been written to a file and read again.
@@ -91,7 +111,17 @@ fn describe_difference(first: &RunSummary, second: &RunSummary) -> String {
         return describe_digest_mismatch(&first.trace, &second.trace);
     }
 
-    let describe = |run: &RunSummary| format!("{} with digest {}", run.outcome.verdict.name(), run.outcome.digest);
+    describe_verdicts(
+        &first.outcome.to_recorded_verdict(),
+        &second.outcome.to_recorded_verdict(),
+    )
+}
+
+fn describe_verdicts(first: &RecordedVerdict, second: &RecordedVerdict) -> String {
+    let describe = |recorded: &RecordedVerdict| match recorded.digest {
+        Some(digest) => format!("{} with digest {digest}", recorded.verdict.name()),
+        None => recorded.verdict.name().to_owned(),
+    };
     format!("first {}, then {}", describe(first), describe(second))
 }
 

@@ -272,15 +272,11 @@ impl DataDir {
 
     fn abort_if_used_by_other_thread(&self, mount: &Mount) {
         if let Some(thread) = mount.disk.other_thread() {
-            self.context.abort(
-                AbortCause::SimulatorLimit,
-                format!(
-                    "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
-                 node's own thread instead of `tokio::fs` or `spawn_blocking`, or run the service's binary with \
-                 `Program`, which simulates its threads",
-                    self.context.host_name(self.host)
-                ),
+            let node = self.context.host_name(self.host);
+            let reason = format!(
+                "another thread than that of {node} (`{thread}`) used its data directory, so the run cannot be repeated"
             );
+            self.context.abort(AbortCause::Threads, reason);
         }
     }
 

@@ -5,7 +5,7 @@ use crate::rpc::{CallError, Connection, Request};
 use bank::{FileLog, Ledger, TypeConfig};
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::StreamAppendError;
-use openraft::{Config, Raft, Snapshot};
+use openraft::{Raft, Snapshot};
 use serde::Serialize;
 use serde_json::Value;
 use std::error::Error;
@@ -56,19 +56,9 @@ struct Node {
 
 impl Node {
     async fn start(id: u64, dir: &Path) -> Result<Node, Box<dyn Error>> {
-        let config = Config {
-            heartbeat_interval: 250,
-            election_timeout_min: 1000,
-            election_timeout_max: 2000,
-            enable_pre_vote: Some(true),
-            // `FileLog::append` waits for its sync. Without this setting, a series of writes delays replication.
-            broadcast_submitted_on_append: Some(true),
-            ..Config::default()
-        };
-
         let log = FileLog::open(dir)?;
         let ledger = Ledger::open(dir)?;
-        let raft = Raft::new(id, Arc::new(config), Network, log, ledger.clone()).await?;
+        let raft = Raft::new(id, Arc::new(bank::raft_config()), Network, log, ledger.clone()).await?;
         Ok(Node { raft, ledger })
     }
 

@@ -1,0 +1,197 @@
+//! The store on files, which it writes from other threads.
+
+use crate::flushers::FlusherKind;
+use crate::store::{Bug, Put, Store, TypeConfig, Values};
+use crate::{BUG_VAR, assert_passes, assert_reports, between, injected_bug, test_command};
+use openraft::ReadPolicy;
+use proptest::collection::hash_map;
+use proptest::prelude::*;
+use schism_openraft::{Application, Disk, Node, PortableSnapshots};
+use std::error::Error;
+use std::io::{self, Cursor};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use strum::VariantArray;
+
+/// The variable that selects the flusher of an ignored test.
+const FLUSHER_VAR: &str = "INJECTED_FLUSHER";
+
+/// A state machine whose snapshots are files.
+type FileSnapshots = PortableSnapshots<TypeConfig, Store, PathBuf>;
+
+fn with_file_snapshots(store: Store, dir: &Path) -> FileSnapshots {
+    let path = dir.join("snapshot");
+    let write = move |values: Values| write_file(path.clone(), serde_json::to_vec(&values).unwrap());
+    let read = async |path: PathBuf| Ok(serde_json::from_slice(&std::fs::read(path)?)?);
+    PortableSnapshots::new(store, write, read)
+}
+
+async fn write_file(path: PathBuf, bytes: Vec<u8>) -> io::Result<PathBuf> {
+    std::fs::write(&path, bytes)?;
+    Ok(path)
+}
+
+struct FileStore {
+    flusher: FlusherKind,
+    bug: Option<Bug>,
+}
+
+impl FileStore {
+    fn from_env() -> FileStore {
+        FileStore {
+            flusher: std::env::var(FLUSHER_VAR).unwrap().parse().unwrap(),
+            bug: injected_bug(),
+        }
+    }
+}
+
+impl Application for FileStore {
+    type Config = TypeConfig;
+    type Log = Store;
+    type StateMachine = PortableSnapshots<TypeConfig, FileSnapshots, Cursor<Vec<u8>>>;
+    type State = Values;
+
+    fn node(&self, number: u64) -> (String, ()) {
+        (format!("node-{number}"), ())
+    }
+
+    async fn open(&self, disk: &Disk) -> io::Result<(Store, Self::StateMachine)> {
+        // Output must not disturb the connection to the simulator.
+        println!("opening {}", disk.dir().display());
+        if self.bug == Some(Bug::KeepsMemory) {
+            disk.keep("memory", || ());
+        }
+
+        let (restored, flusher) = self.flusher.open(disk.dir())?;
+        let store = Store::new(restored, flusher, self.bug);
+
+        let received = disk.dir().join("received");
+        let export = async |path: PathBuf| Ok(Cursor::new(std::fs::read(path)?));
+        let import = move |bytes: Cursor<Vec<u8>>| write_file(received.clone(), bytes.into_inner());
+        let machine = with_file_snapshots(store.clone(), disk.dir());
+        Ok((store, PortableSnapshots::new(machine, export, import)))
+    }
+
+    fn commands(&self) -> impl Strategy<Value = Put> {
+        hash_map(0..4u32, 0..1000u64, 1).prop_map(Put)
+    }
+
+    async fn state(&self, machine: &Self::StateMachine) -> io::Result<Values> {
+        Ok(machine.values().await)
+    }
+
+    async fn read(&self, node: &Node<Self>) -> Result<Values, Box<dyn Error>> {
+        match self.bug {
+            Some(Bug::SharesStateMachine) => drop(node.state_machine().await?),
+            Some(Bug::ReadsLocally) => {}
+            _ => drop(node.raft().ensure_linearizable(ReadPolicy::ReadIndex).await?),
+        }
+        node.state_without_waiting().await
+    }
+}
+
+#[schism_openraft::test(threads = true)]
+#[ignore = "the other tests run it"]
+fn with_threads() -> FileStore {
+    FileStore::from_env()
+}
+
+#[schism_openraft::test]
+#[ignore = "the other tests run it, and expect it to fail"]
+fn without_threads() -> FileStore {
+    FileStore::from_env()
+}
+
+fn with_bug(flusher: FlusherKind, bug: Bug) -> Command {
+    let mut command = test_command("threads::with_threads", bug);
+    command.env(FLUSHER_VAR, flusher.to_string());
+    command
+}
+
+#[track_caller]
+fn assert_found(bug: Bug, phrases: &[&str]) {
+    assert_reports(&mut with_bug(FlusherKind::FlushThread, bug), phrases);
+}
+
+#[track_caller]
+fn assert_correct_store_passes(flusher: FlusherKind, cases: u32) {
+    let mut command = with_bug(flusher, Bug::EntriesNotSynced);
+    command.env_remove(BUG_VAR).env("PROPTEST_CASES", cases.to_string());
+
+    let summary = assert_passes(&mut command, &["outlasts an election (4)"]);
+    assert!(!summary.contains("power losses"), "{summary}");
+    assert!(!summary.contains("no file"), "{summary}");
+}
+
+#[test]
+fn correct_store_passes() {
+    assert_correct_store_passes(FlusherKind::FlushThread, 20);
+}
+
+#[test]
+#[ignore = "takes minutes, so only .ci/full runs it"]
+fn correct_store_passes_with_every_flusher() {
+    for flusher in FlusherKind::VARIANTS {
+        assert_correct_store_passes(*flusher, 100);
+    }
+}
+
+#[test]
+fn missing_sync_is_found_and_replays_identically() {
+    for flusher in FlusherKind::VARIANTS {
+        let mut command = with_bug(*flusher, Bug::EntriesNotSynced);
+        let report = assert_reports(&mut command, &["fails log_durability"]);
+
+        // A replay fails in another way if its digest differs.
+        let recording = between(&report, "replay: SCHISM_REPLAY=", " cargo ").trim_matches('\'');
+        let steps = between(&report, "in this run:", "replay: ");
+        command.env("SCHISM_REPLAY", recording);
+        for length in 0..3 {
+            command.env("UNRELATED", "x".repeat(length * 1000));
+            assert_reports(&mut command, &[steps]);
+        }
+    }
+}
+
+#[test]
+fn failure_is_minimized() {
+    let mut command = with_bug(FlusherKind::SpawnBlocking, Bug::PanicsOnLargeValue);
+    command.env("SCHISM_SHRINK", "30").env("PROPTEST_MAX_SHRINK_ITERS", "5");
+    assert_reports(
+        &mut command,
+        &["and was minimized", "store.rs:", "the value is too large"],
+    );
+}
+
+#[test]
+fn bugs_are_reported_as_without_threads() {
+    assert_found(Bug::EntriesNotFlushed, &["fails log_durability"]);
+    assert_found(Bug::VoteNotRestored, &["`read_vote` returned no vote"]);
+    assert_found(Bug::PurgesOneTooMany, &["`purge` left"]);
+    assert_found(Bug::NoResponseToLargeValue, &["`apply` sent no response"]);
+    assert_found(Bug::RespondsFromStartOfBatch, &["got another response"]);
+    assert_found(Bug::InstallIgnoresValues, &["`install_snapshot` left another state"]);
+    assert_found(Bug::BuildOmitsKey, &["from `build_snapshot` on n"]);
+    assert_found(Bug::ReadsLocally, &["a read returned the state"]);
+}
+
+#[test]
+fn features_that_need_one_process_say_so() {
+    assert_found(Bug::KeepsMemory, &["has no verdict", "use files in `Disk::dir`"]);
+    assert_found(
+        Bug::SharesStateMachine,
+        &["has no verdict", "use `Node::state_without_waiting`"],
+    );
+}
+
+#[test]
+fn store_without_the_option_gets_an_error_that_names_it() {
+    for flusher in FlusherKind::VARIANTS {
+        let mut command = test_command("threads::without_threads", Bug::EntriesNotSynced);
+        command.env_remove(BUG_VAR).env(FLUSHER_VAR, flusher.to_string());
+        assert_reports(
+            &mut command,
+            &["has no verdict", "#[schism_openraft::test(threads = true)]"],
+        );
+    }
+}
