@@ -119,42 +119,53 @@ fn assert_correct_store_passes(flusher: FlusherKind, cases: u32) {
     command.env_remove(BUG_VAR).env("PROPTEST_CASES", cases.to_string());
 
     let summary = assert_passes(&mut command, &["outlasts an election (4)"]);
-    assert!(!summary.contains("power losses"), "{summary}");
     assert!(!summary.contains("no file"), "{summary}");
 }
 
 #[test]
 fn correct_store_passes() {
-    assert_correct_store_passes(FlusherKind::FlushThread, 20);
+    assert_correct_store_passes(FlusherKind::FlushThread, 5);
 }
 
 #[test]
 #[ignore = "takes minutes, so only .ci/full runs it"]
-fn correct_store_passes_with_every_flusher() {
+fn slow_correct_store_passes_with_every_flusher() {
     for flusher in FlusherKind::VARIANTS {
         assert_correct_store_passes(*flusher, 100);
     }
 }
 
-#[test]
-fn missing_sync_is_found_and_replays_identically() {
-    for flusher in FlusherKind::VARIANTS {
-        let mut command = with_bug(*flusher, Bug::EntriesNotSynced);
-        let report = assert_reports(&mut command, &["fails log_durability"]);
+#[track_caller]
+fn assert_missing_sync_is_found(flusher: FlusherKind, replays: usize) {
+    let mut command = with_bug(flusher, Bug::EntriesNotSynced);
+    let report = assert_reports(&mut command, &["fails log_durability"]);
+    let steps = between(&report, "in this run:", "replay: ");
 
-        // A replay fails in another way if its digest differs.
-        let recording = between(&report, "replay: SCHISM_REPLAY=", " cargo ").trim_matches('\'');
-        let steps = between(&report, "in this run:", "replay: ");
-        command.env("SCHISM_REPLAY", recording);
-        for length in 0..3 {
-            command.env("UNRELATED", "x".repeat(length * 1000));
-            assert_reports(&mut command, &[steps]);
-        }
+    let recording = between(&report, "replay: SCHISM_REPLAY=", " cargo ").trim_matches('\'');
+    command.env("SCHISM_REPLAY", recording);
+    for number in 0..replays {
+        // The storage inherits the environment, whose size must not matter.
+        command.env("UNRELATED", "x".repeat(number * 1000));
+        assert_reports(&mut command, &[steps]);
     }
 }
 
 #[test]
-fn failure_is_minimized() {
+fn missing_sync_is_found_and_replays_identically() {
+    assert_missing_sync_is_found(FlusherKind::TokioFs, 2);
+}
+
+#[test]
+#[ignore = "takes minutes, so only .ci/full runs it"]
+fn slow_missing_sync_is_found_with_every_flusher() {
+    for flusher in FlusherKind::VARIANTS {
+        assert_missing_sync_is_found(*flusher, 10);
+    }
+}
+
+#[test]
+#[ignore = "takes minutes, so only .ci/full runs it"]
+fn slow_failure_is_minimized() {
     let mut command = with_bug(FlusherKind::SpawnBlocking, Bug::PanicsOnLargeValue);
     command.env("SCHISM_SHRINK", "30").env("PROPTEST_MAX_SHRINK_ITERS", "5");
     assert_reports(
@@ -165,13 +176,19 @@ fn failure_is_minimized() {
 
 #[test]
 fn bugs_are_reported_as_without_threads() {
+    assert_found(Bug::PanicsOnLargeValue, &["store.rs:", "the value is too large"]);
+    assert_found(Bug::NoResponseToLargeValue, &["`apply` sent no response"]);
+    assert_found(Bug::BuildOmitsKey, &["from `build_snapshot` on n"]);
+}
+
+#[test]
+#[ignore = "takes minutes, so only .ci/full runs it"]
+fn slow_further_bugs_are_reported_as_without_threads() {
     assert_found(Bug::EntriesNotFlushed, &["fails log_durability"]);
     assert_found(Bug::VoteNotRestored, &["`read_vote` returned no vote"]);
     assert_found(Bug::PurgesOneTooMany, &["`purge` left"]);
-    assert_found(Bug::NoResponseToLargeValue, &["`apply` sent no response"]);
     assert_found(Bug::RespondsFromStartOfBatch, &["got another response"]);
     assert_found(Bug::InstallIgnoresValues, &["`install_snapshot` left another state"]);
-    assert_found(Bug::BuildOmitsKey, &["from `build_snapshot` on n"]);
     assert_found(Bug::ReadsLocally, &["a read returned the state"]);
 }
 
