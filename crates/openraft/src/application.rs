@@ -49,7 +49,7 @@ pub trait Application: Sized + 'static {
     /// Returns the strategy from which each write draws its command.
     fn commands(&self) -> impl Strategy<Value = Command<Self>>;
 
-    /// Returns the content of `machine`. Only [`Node::state_without_waiting`] calls this during `apply` or `install_snapshot`.
+    /// Returns the content of `machine`. Only a [`StateReader`](crate::StateReader) calls this during `apply` or `install_snapshot`.
     ///
     /// # Errors
     /// An error is treated like one of `apply`, except that a read only fails.

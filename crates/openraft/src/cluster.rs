@@ -203,7 +203,7 @@ impl<A: Application, S: Storage<A>> Cluster for ApplicationCluster<A, S> {
     }
 
     fn check_final_state(&self, _now: ScenarioTime) -> bool {
-        self.has_reference_finished() && self.run.restored_snapshots.is_empty()
+        self.has_reference_finished() && self.run.diagnosis.is_finished()
     }
 
     fn failed_assertion(&self) -> Option<NodePanic> {
@@ -216,6 +216,14 @@ impl<A: Application, S: Storage<A>> SystemUnderTest for ApplicationCluster<A, S>
         let mut assumptions = FaultAssumptions::default();
         assumptions.excluded_faults = self.run.application.excluded_faults();
         assumptions
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        let reason = self.run.untested_durability.get();
+        reason
+            .map(|reason| ("durability".to_owned(), reason.to_owned()))
+            .into_iter()
+            .collect()
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {

@@ -54,14 +54,16 @@ pub(crate) fn for_run(own: &Config, deployment: &Deployment) -> Config {
             .map(|ms| scale(ms).min(longest_suppression_ms)),
         quorum_loss_probe_interval: own.quorum_loss_probe_interval.map(scale),
         api_batch_linger_ms: own.api_batch_linger_ms.map(scale),
+        removed_leader_step_down: match own.removed_leader_step_down {
+            StepDownPolicy::After(delay_ms) => StepDownPolicy::After(scale(delay_ms)),
+            // The application would make it step down.
+            StepDownPolicy::Never => case.removed_leader_step_down.clone(),
+        },
 
         max_payload_entries: own.max_payload_entries.min(case.max_payload_entries),
         ..own.clone()
     };
 
-    if let StepDownPolicy::After(delay_ms) = &mut config.removed_leader_step_down {
-        *delay_ms = scale(*delay_ms);
-    }
     if let SnapshotPolicy::LogsSinceLast(entries) = &mut config.snapshot_policy
         && let SnapshotPolicy::LogsSinceLast(case_entries) = case.snapshot_policy
     {
@@ -96,7 +98,7 @@ impl fmt::Display for Value {
 fn settings(config: &Config) -> [(&'static str, Value); 14] {
     use Value::{Number, Text};
 
-    let unset = || Text("unset".to_owned());
+    let unset = || Text("none".to_owned());
     let optional = |number: Option<u64>| number.map_or_else(unset, Number);
     let snapshot_entries = match config.snapshot_policy {
         SnapshotPolicy::LogsSinceLast(entries) => Some(entries),

@@ -74,6 +74,7 @@ mod reference;
 mod responders;
 mod run_state;
 mod snapshot_diagnosis;
+mod state_check;
 mod state_machine;
 mod storage;
 mod summary;
@@ -83,7 +84,7 @@ mod threads;
 
 pub use application::{Application, Command, SnapshotData};
 pub use disk::Disk;
-pub use node::Node;
+pub use node::{Node, StateReader};
 pub use portable_snapshots::PortableSnapshots;
 pub use schism_disk::crash_model::CrashModel;
 pub use schism_faults::kinds::FaultKindId;

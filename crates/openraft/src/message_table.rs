@@ -98,7 +98,7 @@ impl<A: Application> TableTransport<A> {
             Response::Vote(response) => self.round_trip(response),
             Response::Snapshot(vote) => self.round_trip(vote),
             Response::Transfer(response) => self.round_trip(response),
-            // openraft has no serializable form of these.
+            // These have types of the test's own network.
             Response::Append(_) | Response::ChunkReceived | Response::Id(_) | Response::Refused => {}
         }
     }

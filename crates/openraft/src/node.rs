@@ -8,6 +8,7 @@ use openraft::errors::Fatal;
 use openraft::storage::RaftStateMachine;
 use send_wrapper::SendWrapper;
 use std::error::Error;
+use std::io;
 use tokio::sync::OnceCell;
 
 /// A running node, for [`Application::read`].
@@ -46,14 +47,16 @@ impl<A: Application> Node<A> {
 
 /// These methods are for a state machine whose clones share their data.
 impl<A: Application<StateMachine: Clone>> Node<A> {
-    /// Returns the result of [`Application::state`] at once, even during `apply`. Unlike [`Node::state`], it does not hide a
-    /// read that fails to wait.
+    /// Returns a handle that reads the state at once, even during `apply`. Unlike [`Node::state`], it does not hide a read that
+    /// fails to wait. The first call on a node waits for its turn, so make it before the step that is under test.
     ///
     /// # Errors
-    /// Returns an error if that does, or if the node has stopped.
-    pub async fn state_without_waiting(&self) -> Result<A::State, Box<dyn Error>> {
-        let machine = self.shared_machine().await?;
-        Ok(machine.state(self.application).await?)
+    /// Returns an error if the node has stopped.
+    pub async fn state_reader(&self) -> Result<StateReader<'_, A>, Fatal<A::Config>> {
+        Ok(StateReader {
+            application: self.application,
+            machine: self.shared_machine().await?,
+        })
     }
 
     /// Returns a clone of the state machine, for example for the application's own server.
@@ -68,7 +71,7 @@ impl<A: Application<StateMachine: Clone>> Node<A> {
             #[cfg(feature = "threads")]
             StateMachine::Remote(proxy) => {
                 let reason = "`Node::state_machine` is not available with `threads = true`, because the state machine \
-                              is in another process; use `Node::state_without_waiting`";
+                              is in another process; use `Node::state_reader`";
                 proxy.abort(reason).await
             }
         }
@@ -80,5 +83,21 @@ impl<A: Application<StateMachine: Clone>> Node<A> {
                 .with_state_machine(|machine| Box::pin(SendWrapper::new(machine.share())))
         };
         self.shared_machine.get_or_try_init(share).await
+    }
+}
+
+/// A handle to a clone of a node's state machine. See [`Node::state_reader`].
+pub struct StateReader<'a, A: Application> {
+    application: &'a A,
+    machine: &'a StateMachine<A>,
+}
+
+impl<A: Application> StateReader<'_, A> {
+    /// Returns the result of [`Application::state`] for the clone.
+    ///
+    /// # Errors
+    /// Returns its error.
+    pub async fn read(&self) -> io::Result<A::State> {
+        self.machine.state(self.application).await
     }
 }

@@ -34,6 +34,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 
+const NO_FILES: &str = "no file was simulated (use `Disk::dir`)";
+const LOG_OUTSIDE_DISK: &str = "no file of the log was simulated (keep it in `Disk::dir`)";
+
 /// A client's request.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct OperationRequest {
@@ -124,7 +127,14 @@ impl<A: Application> NodeProcess<A> {
             log = log.without_disk_faults();
         }
 
+        let earlier_syncs = count_syncs(&host);
         let campaigns = founding::write_first_entry(&mut log, &id, run.members.founders()).await?;
+        // A node that campaigns has just flushed its first entry. Without disk faults, a directory may be in memory.
+        if campaigns && host.sim_state().expects_disk_faults() && count_syncs(&host) == earlier_syncs {
+            let reason = if has_files { LOG_OUTSIDE_DISK } else { NO_FILES };
+            run.untested_durability.set(Some(reason));
+        }
+
         let raft = Raft::new(id, run.config.clone(), network.clone(), log, machine).await?;
         if campaigns {
             raft.trigger().elect(false).await?;
@@ -182,9 +192,12 @@ impl<A: Application> NodeProcess<A> {
         let request = self.messages.request(&incoming.payload)?;
         let snapshot_number = match &request {
             Request::Raft {
-                rpc: Rpc::Snapshot(_, _, number),
+                rpc: Rpc::Snapshot(_, meta, number),
                 ..
-            } => Some(*number),
+            } => {
+                self.run.diagnosis.add_transfer(incoming.from, self.host.id(), meta);
+                Some(*number)
+            }
             _ => None,
         };
 
@@ -288,4 +301,14 @@ impl<A: Application> NodeProcess<A> {
         let hint = responsive_leader(&self.node.raft).map(|leader| self.network.transport().address(&leader));
         ClientReply::Refused { hint }.into()
     }
+}
+
+#[cfg(target_os = "linux")]
+fn count_syncs(host: &Host) -> u64 {
+    host.data_dir_sync_count()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn count_syncs(_: &Host) -> u64 {
+    0
 }

@@ -3,7 +3,7 @@
 use crate::application::{Application, SnapshotData};
 use crate::observations::{StateObservation, StateSource};
 use crate::run_state::RunState;
-use crate::snapshot_diagnosis::RestoredSnapshot;
+use crate::snapshot_diagnosis::RestoredState;
 use crate::state_machine::{Snapshot, StateMachine};
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
@@ -89,14 +89,16 @@ impl<A: Application> RecordedStateMachine<A> {
         }
 
         if let Some(snapshot) = self.check_current_snapshot().await
-            && snapshot.meta.last_log_id == Some(last_applied)
+            && source == StateSource::Open
         {
-            self.run.restored_snapshots.push(RestoredSnapshot {
-                snapshot,
-                position,
-                previous_version,
-            });
+            self.run.diagnosis.add_copy(self.host.id(), snapshot);
         }
+        self.run.diagnosis.add_state(RestoredState {
+            node: self.host.id(),
+            version,
+            position,
+            previous_version,
+        });
         Ok(())
     }
 
@@ -189,6 +191,16 @@ impl<A: Application> RaftStateMachine<A::Config> for RecordedStateMachine<A> {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<A>>> {
-        self.machine.get_current_snapshot().await
+        let Some(snapshot) = self.machine.get_current_snapshot().await? else {
+            return Ok(None);
+        };
+
+        // openraft asks for the snapshot in order to send or to install it.
+        if !self.run.diagnosis.has_copy(self.host.id(), &snapshot.meta)
+            && let Some(copy) = self.check_current_snapshot().await
+        {
+            self.run.diagnosis.add_copy(self.host.id(), copy);
+        }
+        Ok(Some(snapshot))
     }
 }

@@ -4,7 +4,7 @@ use crate::application::{Application, Command};
 use crate::committed_log::CommittedLog;
 use crate::members::Members;
 use crate::observations::Observations;
-use crate::snapshot_diagnosis::RestoredSnapshots;
+use crate::snapshot_diagnosis::SnapshotDiagnosis;
 use crate::{commands, config};
 use openraft::Config;
 use schism_run::systems::Deployment;
@@ -12,7 +12,7 @@ use schism_scenario::{RunSettings, SimplifiedCommand};
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +26,9 @@ pub(crate) struct RunState<A: Application> {
     pub command: Box<dyn Fn(u64, u32) -> Command<A>>,
     pub observations: RefCell<Observations<A::State>>,
     pub committed: CommittedLog<A::Config>,
-    pub restored_snapshots: RestoredSnapshots<A>,
+    pub diagnosis: SnapshotDiagnosis<A>,
+    /// The reason why power losses cannot affect the log, if that is so.
+    pub untested_durability: Cell<Option<&'static str>>,
     /// The first failure of the invariant, of the reference state machine, or of the serialization of a message.
     pub failure: OnceCell<NodePanic>,
 }
@@ -47,7 +49,8 @@ impl<A: Application> RunState<A> {
             command: Box::new(move |seed, operation| commands::generate(&strategy, seed, operation, &simplified)),
             observations: RefCell::default(),
             committed: CommittedLog::new(),
-            restored_snapshots: RestoredSnapshots::new(),
+            diagnosis: SnapshotDiagnosis::new(),
+            untested_durability: Cell::new(None),
             failure: OnceCell::new(),
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! The data of a snapshot means nothing to the test. It therefore installs the snapshot in a second state machine, whose
 //! previous state is not the node's. If the result is another, the snapshot alone does not explain the node's state.
+//!
+//! The data cannot be cloned, so the sender is asked for a second copy. That of the receiver would not do: some stores make
+//! their current snapshot from their state, which is the one in doubt.
 
 use crate::application::Application;
 use crate::run_state::RunState;
@@ -11,10 +14,12 @@ use futures_util::stream;
 use openraft::LogIdOptionExt;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::SnapshotMetaOf;
 use schism_sim::executor::panic_capture::catch_future_panic;
 use schism_sim::host::{Host, SimStateAccess};
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use schism_trace::HostId;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -25,80 +30,103 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The clients of a run are numbered from 1.
 const UNUSED_CLIENT: u64 = 0;
 
-/// The current snapshot of a node whose state has just been replaced, and has the same version.
-pub(crate) struct RestoredSnapshot<A: Application> {
-    pub snapshot: Snapshot<A>,
-    /// The position of the node's state among those of its version.
+/// The state of a node that may come from a snapshot.
+pub(crate) struct RestoredState {
+    pub node: HostId,
+    pub version: usize,
+    /// The position of the state among those of its version.
     pub position: usize,
     /// The version of the node's previous state, or `None` after `open`.
     pub previous_version: Option<usize>,
 }
 
-impl<A: Application> RestoredSnapshot<A> {
-    fn version(&self) -> usize {
-        self.snapshot.meta.last_log_id.next_index() as usize
-    }
-}
-
-/// The snapshots whose results have not been compared with the reference.
-pub(crate) struct RestoredSnapshots<A: Application> {
-    queue: RefCell<VecDeque<RestoredSnapshot<A>>>,
-    /// Their number, including the one that is being examined.
-    count: Cell<usize>,
+/// The evidence for the diagnosis.
+pub(crate) struct SnapshotDiagnosis<A: Application> {
+    /// A copy of each snapshot that a node may have sent or restored, by that node and the version.
+    copies: RefCell<BTreeMap<(HostId, usize), Snapshot<A>>>,
+    /// The last sender of a snapshot, by its receiver and its version.
+    senders: RefCell<BTreeMap<(HostId, usize), HostId>>,
+    /// The states that have not been compared with the reference. One stays here while it is examined.
+    queue: RefCell<VecDeque<Rc<RestoredState>>>,
     added: Notify,
 }
 
-impl<A: Application> RestoredSnapshots<A> {
-    pub(crate) fn new() -> RestoredSnapshots<A> {
-        RestoredSnapshots {
+impl<A: Application> SnapshotDiagnosis<A> {
+    pub(crate) fn new() -> SnapshotDiagnosis<A> {
+        SnapshotDiagnosis {
+            copies: RefCell::default(),
+            senders: RefCell::default(),
             queue: RefCell::default(),
-            count: Cell::new(0),
             added: Notify::new(),
         }
     }
 
-    pub(crate) fn push(&self, restored: RestoredSnapshot<A>) {
-        self.queue.borrow_mut().push_back(restored);
-        self.count.update(|count| count + 1);
+    pub(crate) fn has_copy(&self, node: HostId, meta: &SnapshotMetaOf<A::Config>) -> bool {
+        self.copies.borrow().contains_key(&(node, version::<A>(meta)))
+    }
+
+    pub(crate) fn add_copy(&self, node: HostId, snapshot: Snapshot<A>) {
+        let key = (node, version::<A>(&snapshot.meta));
+        self.copies.borrow_mut().insert(key, snapshot);
+    }
+
+    pub(crate) fn add_transfer(&self, sender: HostId, receiver: HostId, meta: &SnapshotMetaOf<A::Config>) {
+        self.senders.borrow_mut().insert((receiver, version::<A>(meta)), sender);
+    }
+
+    pub(crate) fn add_state(&self, restored: RestoredState) {
+        self.queue.borrow_mut().push_back(Rc::new(restored));
         self.added.notify_one();
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.count.get() == 0
+    pub(crate) fn is_finished(&self) -> bool {
+        self.queue.borrow().is_empty()
     }
 
-    async fn next(&self) -> RestoredSnapshot<A> {
-        loop {
-            if let Some(restored) = self.queue.borrow_mut().pop_front() {
-                return restored;
-            }
+    async fn next_state(&self) -> Rc<RestoredState> {
+        while self.is_finished() {
             self.added.notified().await;
         }
+        self.queue.borrow()[0].clone()
+    }
+
+    /// Removes the copy of the snapshot from which a state may come.
+    fn take_copy(&self, restored: &RestoredState) -> Option<Snapshot<A>> {
+        let sender = self.senders.borrow().get(&(restored.node, restored.version)).copied();
+        let source = match (restored.previous_version, sender) {
+            (Some(_), Some(sender)) => sender,
+            _ => restored.node,
+        };
+        self.copies.borrow_mut().remove(&(source, restored.version))
     }
 }
 
-/// Examines the first restored snapshot that has left a wrong state. `host` must have no faults.
+fn version<A: Application>(meta: &SnapshotMetaOf<A::Config>) -> usize {
+    meta.last_log_id.next_index() as usize
+}
+
+/// Examines the first restored state that is wrong. `host` must have no faults.
 pub(crate) async fn run<A: Application>(run: Rc<RunState<A>>, storage: impl Storage<A>, host: Host) {
     let mut has_examined = false;
     loop {
-        let restored = run.restored_snapshots.next().await;
-        let version = restored.version();
-        let position = restored.position;
+        let restored = run.diagnosis.next_state().await;
 
-        if !has_examined && is_wrong(&run, version, position).await {
+        if !has_examined
+            && is_wrong(&run, restored.version, restored.position).await
+            && let Some(snapshot) = run.diagnosis.take_copy(&restored)
+        {
             has_examined = true;
 
             // After an error or a panic, the report names both calls.
-            if let Ok(Ok(state)) = catch_future_panic(install_again(&run, &storage, &host, restored)).await {
+            let installation = install_again(&run, &storage, &host, &restored, snapshot);
+            if let Ok(Ok(state)) = catch_future_panic(installation).await {
                 let mut observations = run.observations.borrow_mut();
-                let states = observations
-                    .node_states
-                    .get_mut(&version)
-                    .expect("the node has recorded its state");
-                states[position].state_from_snapshot = Some(state);
+                let states = observations.node_states.get_mut(&restored.version);
+                let states = states.expect("the node has recorded its state");
+                states[restored.position].state_from_snapshot = Some(state);
             }
         }
-        run.restored_snapshots.count.update(|count| count - 1);
+        run.diagnosis.queue.borrow_mut().pop_front();
     }
 }
 
@@ -120,15 +148,16 @@ async fn install_again<A: Application>(
     run: &RunState<A>,
     storage: &impl Storage<A>,
     host: &Host,
-    restored: RestoredSnapshot<A>,
+    restored: &RestoredState,
+    snapshot: Snapshot<A>,
 ) -> io::Result<A::State> {
     let OpenStorage {
         mut log, mut machine, ..
     } = storage.open(run.application, host, Some("diagnosis")).await?;
 
     // An installation without effect leaves an empty node as an empty snapshot does, so this machine must have some data.
-    if has_stayed_empty(run, &restored) {
-        for index in 0..restored.version() - 1 {
+    if has_stayed_empty(run, restored) {
+        for index in 0..restored.version - 1 {
             let mut entry = run.committed.entry(index).await;
             if entry.get_membership().is_none() {
                 let command = (run.command)(host.sim_state().seed(), index as u32);
@@ -141,19 +170,18 @@ async fn install_again<A: Application>(
         }
     }
 
-    let Snapshot::<A> { meta, snapshot } = restored.snapshot;
-    machine.install_snapshot(&meta, snapshot).await?;
+    machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await?;
     machine.state(run.application).await
 }
 
 /// Returns whether a node has had the initial state both before and after an installation.
-fn has_stayed_empty<A: Application>(run: &RunState<A>, restored: &RestoredSnapshot<A>) -> bool {
+fn has_stayed_empty<A: Application>(run: &RunState<A>, restored: &RestoredState) -> bool {
     let Some(previous_version) = restored.previous_version else {
         return false;
     };
 
     let observations = run.observations.borrow();
     let initial = &observations.reference_states[0];
-    let state = &observations.node_states[&restored.version()][restored.position].state;
+    let state = &observations.node_states[&restored.version][restored.position].state;
     observations.reference_states.get(previous_version) == Some(initial) && state == initial
 }

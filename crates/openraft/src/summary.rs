@@ -4,6 +4,7 @@ use schism_faults::kinds::FaultKindId;
 use schism_property_tests::Coverage;
 use schism_report::terminal_style::wrap_with_prefix;
 use schism_scenario::CoveragePoint;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The coverage points that the summary counts.
@@ -31,6 +32,7 @@ pub(crate) struct Summary {
     pub power_losses: ScheduleCounts,
     pub slow_installations: ScheduleCounts,
     pub excluded_faults: Vec<FaultKindId>,
+    pub untested_features: BTreeMap<String, String>,
     pub has_own_config: bool,
     pub changed_settings: Vec<String>,
     pub has_snapshots: bool,
@@ -66,14 +68,11 @@ impl Summary {
     fn list_untested(&self) -> Vec<String> {
         let mut untested = Vec::new();
 
-        // The first of these schedules interrupts the first write.
-        let ScheduleCounts { passed, inconclusive } = self.power_losses;
-        if passed == 0 && inconclusive > 0 {
-            untested.push("the durability of files, because no file was simulated (use `Disk::dir`)".to_owned());
-        } else if inconclusive > 0 {
-            untested.push(format!(
-                "{inconclusive} schedules of power losses, because of too few operations on the files in `Disk::dir`"
-            ));
+        for (feature, reason) in &self.untested_features {
+            untested.push(format!("{feature}, because {reason}"));
+        }
+        if untested.is_empty() && self.power_losses.inconclusive > self.power_losses.passed {
+            untested.push("most of the enumerated power losses, which were inconclusive".to_owned());
         }
 
         if !self.has_snapshots {

@@ -22,8 +22,11 @@ use schism_search::failure::FailureFiles;
 use schism_search::runner::{Capture, RunSummary, Runner};
 use schism_search::test_options::TestOptions;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
+use schism_sim::host::lock;
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 /// The schedules that every test runs after its generated cases.
 const SMALL_SCHEDULES: &str = "nodes=3,phases=1,links=partitions,restarts";
@@ -84,6 +87,7 @@ pub(crate) fn run_test_with<A: Application>(
             declaration: declared_system(&*instantiate(&ScenarioBuilder::new(3).settings).cluster),
             crash_model: application.crash_model(),
             changed_settings: ChangedSettings::new(config.clone()),
+            untested_features: Mutex::default(),
             config,
             has_own_config,
             serializes_messages: serializes_messages(&application),
@@ -114,6 +118,8 @@ struct TestedApplication<'a> {
     config: Config,
     has_own_config: bool,
     changed_settings: ChangedSettings,
+    /// What some run could not test, with the reason.
+    untested_features: Mutex<BTreeMap<String, String>>,
     serializes_messages: bool,
     simplify: &'a SimplifyCommands<'a>,
 }
@@ -152,6 +158,7 @@ impl TestedApplication<'_> {
             power_losses,
             slow_installations,
             excluded_faults,
+            untested_features: lock(&self.untested_features).clone(),
             has_own_config: self.has_own_config,
             changed_settings: self.changed_settings.describe(),
             has_snapshots: self.has_snapshots(),
@@ -200,7 +207,9 @@ fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
 impl Runner for &TestedApplication<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
         self.changed_settings.add_run(&spec.settings);
-        self.runner.run(spec, capture)
+        let run = self.runner.run(spec, capture)?;
+        lock(&self.untested_features).extend(run.outcome.untested_features.clone());
+        Ok(run)
     }
 }
 

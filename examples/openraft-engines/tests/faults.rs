@@ -81,7 +81,7 @@ fn fjall_with_unsynced_log_loses_entries() -> Store {
 }
 
 #[schism_openraft::test(threads = true)]
-#[should_panic(expected = "fails")]
+#[should_panic(expected = "`open` left another state")]
 fn fjall_with_ingestion_loses_installed_snapshots() -> Store {
     Store {
         open_engine: |dir| Ok(Arc::new(IngestingFjall::open(dir)?)),

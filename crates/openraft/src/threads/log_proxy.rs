@@ -2,7 +2,6 @@
 
 use super::connection::Connection;
 use super::protocol::{self, EncodingError, Id, Indexes, LogCall, ReaderCall, Request};
-use crate::checker::Difference;
 use futures_util::{Stream, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::alias::LogIdOf;
@@ -39,9 +38,7 @@ fn check_encoding<C: RaftTypeConfig>(entry: &C::Entry) -> Result<(), EncodingErr
     if debug_hash(&copy) == debug_hash(entry) {
         return Ok(());
     }
-
-    let difference = Difference::new(&copy, entry);
-    Err(EncodingError::new::<C::D>(format!("its copy differs\n{difference}\n")))
+    Err(EncodingError::changed::<C::D>(&copy, entry))
 }
 
 // A method that is not forwarded would silently replace the application's implementation with the default.

@@ -4,11 +4,13 @@
 //! all of serde's attributes, and unlike JSON any key in a map.
 
 use crate::application::{Application, SnapshotData};
+use crate::checker::Difference;
 use openraft::RaftTypeConfig;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
+use std::fmt::Debug;
 use std::io::Cursor;
 use std::ops::{Bound, RangeInclusive};
 
@@ -32,15 +34,21 @@ pub(super) enum Request<C: RaftTypeConfig> {
     Reader(Id, ReaderCall<C>),
     StateMachine(StateMachineCall<C>),
     BuildSnapshot(Id),
-    AppliedState,
-    /// Clones the state machine.
-    Share,
-    /// Calls `Application::state` for the state machine.
-    State,
-    /// Calls `Application::state` for the clone.
-    SharedState,
+    Inspect(Inspection),
     /// Drops a log reader or a snapshot builder. It has no result.
     Release(Id),
+}
+
+/// A request that leaves the state machine as it is.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Inspection {
+    AppliedState,
+    /// Calls `Application::state` for the state machine.
+    State,
+    /// Clones the state machine.
+    Share,
+    /// Calls `Application::state` for the clone.
+    SharedState,
 }
 
 /// A method of `RaftLogStorage`.
@@ -102,8 +110,8 @@ pub(super) enum Event {
 /// The reason why a value of the application cannot pass between the processes.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "with `threads = true`, a `{type_name}` passes between processes as MessagePack, which has failed: {reason}; check \
-     its implementations of `Serialize` and `Deserialize`"
+    "with `threads = true`, a `{type_name}` must pass between processes as MessagePack, so check its implementations of \
+     `Serialize` and `Deserialize`: {reason}"
 )]
 pub struct EncodingError {
     type_name: &'static str,
@@ -111,7 +119,12 @@ pub struct EncodingError {
 }
 
 impl EncodingError {
-    pub(super) fn new<T>(reason: impl ToString) -> EncodingError {
+    /// Returns the error for a `T` whose decoded `copy` differs from the `original`.
+    pub(super) fn changed<T>(copy: &dyn Debug, original: &dyn Debug) -> EncodingError {
+        EncodingError::new::<T>(format!("its copy differs\n{}", Difference::new(copy, original)))
+    }
+
+    fn new<T>(reason: impl ToString) -> EncodingError {
         EncodingError {
             type_name: std::any::type_name::<T>(),
             reason: reason.to_string(),

@@ -1,10 +1,13 @@
 //! The process of a storage: it opens the application's stores, and makes the calls that the simulator requests.
 //!
 //! As in openraft, the calls of one object follow each other, and those of different objects are concurrent tasks of a
-//! multi-threaded runtime.
+//! multi-threaded runtime. Neither the application nor its futures need to be `Send`, so the main thread reads the states. A
+//! third kind of thread reads the requests. It never waits for the storage, which may in turn be waiting for a later request.
 
 use super::outbox::{self, encode, reject};
-use super::protocol::{self, Codec, Event, Id, LogCall, OPEN_ID, ReaderCall, Request, StateMachineCall};
+use super::protocol::{
+    self, Codec, EncodingError, Event, Id, Inspection, LogCall, OPEN_ID, ReaderCall, Request, StateMachineCall,
+};
 use crate::application::Application;
 use crate::disk::{Disk, Location};
 use crate::members::FIRST_NUMBER;
@@ -13,19 +16,23 @@ use crate::state_machine::{OwnBuilder, Snapshot};
 use futures_util::{TryStreamExt, stream};
 use openraft::storage::{ApplyResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
+use openraft::type_config::alias::{NodeIdOf, NodeOf};
 use openraft::{RaftLogReader, RaftSnapshotBuilder, RaftTypeConfig};
 use schism_openraft_node::immediate_task;
 use schism_sim::host::lock;
 use serde_bytes::ByteBuf;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex};
-use tokio::runtime::{self, Runtime};
+use std::sync::{Arc, Mutex, mpsc};
+use tokio::runtime::{self, Handle, Runtime};
 
 /// The function that clones the state machine of the application `A`.
 pub(super) type CloneFunction<A> = fn(&<A as Application>::StateMachine) -> <A as Application>::StateMachine;
 
 type LogReader<A> = <<A as Application>::Log as RaftLogStorage<<A as Application>::Config>>::LogReader;
+
+/// The number of processors of a simulated host. By default, tokio would also read an environment variable.
+const WORKER_THREADS: usize = 2;
 
 /// An object that one call at a time may use.
 type Shared<T> = Arc<tokio::sync::Mutex<T>>;
@@ -33,18 +40,28 @@ type Shared<T> = Arc<tokio::sync::Mutex<T>>;
 /// The log readers or the snapshot builders, by the ID of the request that has created them.
 type Objects<T> = Arc<Mutex<BTreeMap<Id, Shared<T>>>>;
 
-struct Server<A: Application> {
-    application: A,
+/// The thread that reads the requests.
+struct Dispatcher<A: Application> {
     codec: Codec<A>,
-    clone: Option<CloneFunction<A>>,
-    runtime: Runtime,
+    runtime: Handle,
     log: Shared<A::Log>,
     readers: Objects<LogReader<A>>,
     machine: Shared<A::StateMachine>,
-    shared_machine: Option<A::StateMachine>,
     builders: Objects<OwnBuilder<A>>,
+    inspections: mpsc::Sender<(Id, Inspection)>,
+    /// Any member, for the source of responders.
+    member: (NodeIdOf<A::Config>, NodeOf<A::Config>),
     /// The source of responders and its runtime, once the node has needed one.
     responders: Option<(Responders<A::Config>, Runtime)>,
+}
+
+/// The main thread, after `open`.
+struct Inspector<A: Application> {
+    application: A,
+    codec: Codec<A>,
+    clone: Option<CloneFunction<A>>,
+    machine: Shared<A::StateMachine>,
+    shared_machine: Option<A::StateMachine>,
 }
 
 /// Opens the storage of the application that `factory` returns, and serves requests until the process is killed.
@@ -56,11 +73,9 @@ pub(super) fn serve<A: Application>(
 ) -> ! {
     outbox::connect().expect("the standard output should be a pipe");
     let application = factory();
-    let runtime = runtime::Builder::new_multi_thread().enable_all().build();
+    let mut builder = runtime::Builder::new_multi_thread();
+    let runtime = builder.worker_threads(WORKER_THREADS).enable_all().build();
     let runtime = runtime.expect("the simulator should support tokio");
-    // Destructors may use the runtime too.
-    let handle = runtime.handle().clone();
-    let _context = handle.enter();
 
     let disk = Disk::new(Location::OwnProcess, subdirectory);
     let (log, machine) = match runtime.block_on(application.open(&disk)) {
@@ -72,21 +87,31 @@ pub(super) fn serve<A: Application>(
     };
     outbox::complete(OPEN_ID, Ok(encode(&disk.has_files())));
 
-    let mut server = Server {
+    let machine: Shared<_> = Arc::new(machine.into());
+    let (inspections, requested_inspections) = mpsc::channel();
+    let dispatcher = Dispatcher::<A> {
+        codec,
+        runtime: runtime.handle().clone(),
+        log: Arc::new(log.into()),
+        readers: Objects::default(),
+        machine: machine.clone(),
+        builders: Objects::default(),
+        inspections,
+        member: application.node(FIRST_NUMBER),
+        responders: None,
+    };
+    let thread = std::thread::Builder::new().spawn(|| dispatcher.run());
+    thread.expect("the simulator should support threads");
+
+    let mut inspector = Inspector {
         application,
         codec,
         clone,
-        runtime,
-        log: Arc::new(log.into()),
-        readers: Objects::default(),
-        machine: Arc::new(machine.into()),
+        machine,
         shared_machine: None,
-        builders: Objects::default(),
-        responders: None,
     };
-    while let Ok(message) = read_message() {
-        let (id, request) = protocol::decode(&message).unwrap_or_else(|error| reject(error));
-        server.handle(id, request);
+    for (id, inspection) in requested_inspections {
+        outbox::complete(id, runtime.block_on(inspector.inspect(inspection)));
     }
     wait_for_end()
 }
@@ -107,7 +132,51 @@ fn wait_for_end() -> ! {
     }
 }
 
-impl<A: Application> Server<A> {
+impl<A: Application> Inspector<A> {
+    async fn inspect(&mut self, inspection: Inspection) -> io::Result<ByteBuf> {
+        match inspection {
+            Inspection::AppliedState => Ok(encode(&self.machine.lock().await.applied_state().await?)),
+            Inspection::State => self.read_state(&*self.machine.lock().await).await,
+            Inspection::Share => {
+                let clone = self
+                    .clone
+                    .unwrap_or_else(|| reject("the test function must return a concrete type"));
+                self.shared_machine = Some(clone(&*self.machine.lock().await));
+                Ok(encode(&()))
+            }
+            Inspection::SharedState => {
+                let machine = self.shared_machine.as_ref().expect("`Share` comes first");
+                self.read_state(machine).await
+            }
+        }
+    }
+
+    async fn read_state(&self, machine: &A::StateMachine) -> io::Result<ByteBuf> {
+        let state = self.application.state(machine).await?;
+        let bytes = (self.codec.encode_state)(&state).unwrap_or_else(|error| reject(error));
+
+        // What the encoding drops could differ between the nodes unnoticed.
+        let copy = (self.codec.decode_state)(&bytes).unwrap_or_else(|error| reject(error));
+        if copy != state {
+            reject(EncodingError::changed::<A::State>(&copy, &state));
+        }
+        Ok(encode(&bytes))
+    }
+}
+
+impl<A: Application> Dispatcher<A> {
+    fn run(mut self) {
+        // The destructor of a reader or a builder may use the runtime.
+        let runtime = self.runtime.clone();
+        let _context = runtime.enter();
+
+        while let Ok(message) = read_message() {
+            let (id, request) = protocol::decode(&message).unwrap_or_else(|error| reject(error));
+            self.handle(id, request);
+        }
+        wait_for_end()
+    }
+
     fn handle(&mut self, id: Id, request: Request<A::Config>) {
         match request {
             Request::Log(call) => self.spawn(id, call_log::<A>(self.log.clone(), self.readers.clone(), id, call)),
@@ -129,23 +198,10 @@ impl<A: Application> Server<A> {
                     Ok(encode(&encode_snapshot(codec, snapshot)))
                 });
             }
-            Request::AppliedState => {
-                // The test makes this call after each `apply`, and waking a worker would triple its cost.
-                let applied = self.runtime.block_on(self.machine.blocking_lock().applied_state());
-                outbox::complete(id, applied.map(|applied| encode(&applied)));
-            }
-            Request::Share => {
-                let clone = self
-                    .clone
-                    .unwrap_or_else(|| reject("the test function must return a concrete type"));
-                self.shared_machine = Some(clone(&self.machine.blocking_lock()));
-                outbox::complete(id, Ok(encode(&())));
-            }
-            Request::State => outbox::complete(id, self.read_state(&self.machine.blocking_lock())),
-            Request::SharedState => {
-                let machine = self.shared_machine.as_ref().expect("`Share` comes first");
-                outbox::complete(id, self.read_state(machine));
-            }
+            Request::Inspect(inspection) => self
+                .inspections
+                .send((id, inspection))
+                .expect("the main thread never ends"),
             Request::Release(object) => {
                 let _reader = lock(&self.readers).remove(&object);
                 let _builder = lock(&self.builders).remove(&object);
@@ -156,13 +212,6 @@ impl<A: Application> Server<A> {
     /// Runs `call` in a task, and sends its result.
     fn spawn(&self, id: Id, call: impl Future<Output = io::Result<ByteBuf>> + Send + 'static) {
         self.runtime.spawn(async move { outbox::complete(id, call.await) });
-    }
-
-    /// Neither the application nor its futures need to be `Send`, so this runs on the thread that reads the requests.
-    fn read_state(&self, machine: &A::StateMachine) -> io::Result<ByteBuf> {
-        let state = self.runtime.block_on(self.application.state(machine))?;
-        let bytes = (self.codec.encode_state)(&state).unwrap_or_else(|error| reject(error));
-        Ok(encode(&bytes))
     }
 
     /// Returns the responders that `call` refers to, by their IDs.
@@ -179,8 +228,7 @@ impl<A: Application> Server<A> {
             // Without other threads, this takes no system calls, each of which the simulator would have to handle.
             let runtime = runtime::Builder::new_current_thread().enable_time().build();
             let runtime = runtime.expect("this runtime needs no resources");
-            let member = self.application.node(FIRST_NUMBER);
-            (runtime.block_on(Responders::start(member)), runtime)
+            (runtime.block_on(Responders::start(self.member.clone())), runtime)
         });
 
         let (responder, response) = runtime.block_on(responders.next());

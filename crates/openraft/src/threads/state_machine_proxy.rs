@@ -1,7 +1,7 @@
 //! The state machine and its snapshot builders, as openraft sees them in the simulator.
 
 use super::connection::Connection;
-use super::protocol::{Codec, EncodedSnapshot, Id, Request, StateMachineCall};
+use super::protocol::{Codec, EncodedSnapshot, Id, Inspection, Request, StateMachineCall};
 use crate::application::{Application, SnapshotData};
 use crate::state_machine::Snapshot;
 use futures_util::{Stream, TryStreamExt};
@@ -36,7 +36,7 @@ impl<A: Application> StateMachineProxy<A> {
 
     /// Clones the state machine, and returns the proxy of the clone.
     pub(crate) async fn share(&self) -> StateMachineProxy<A> {
-        let shared = self.connection.call(Request::<A::Config>::Share).await;
+        let shared = self.inspect(Inspection::Share).await;
         let () = shared.expect("this call has no error");
 
         StateMachineProxy {
@@ -46,13 +46,13 @@ impl<A: Application> StateMachineProxy<A> {
     }
 
     pub(crate) async fn state(&self) -> io::Result<A::State> {
-        let request: Request<A::Config> = if self.is_shared {
-            Request::SharedState
+        let inspection = if self.is_shared {
+            Inspection::SharedState
         } else {
-            Request::State
+            Inspection::State
         };
 
-        let bytes: ByteBuf = self.connection.call(request).await?;
+        let bytes: ByteBuf = self.inspect(inspection).await?;
         match (self.codec.decode_state)(&bytes) {
             Ok(state) => Ok(state),
             Err(error) => self.abort(&error.to_string()).await,
@@ -62,7 +62,7 @@ impl<A: Application> StateMachineProxy<A> {
     pub(crate) async fn applied_state(
         &self,
     ) -> io::Result<(Option<LogIdOf<A::Config>>, StoredMembershipOf<A::Config>)> {
-        self.connection.call(Request::<A::Config>::AppliedState).await
+        self.inspect(Inspection::AppliedState).await
     }
 
     pub(crate) async fn apply(
@@ -106,6 +106,10 @@ impl<A: Application> StateMachineProxy<A> {
 
     async fn call<T: DeserializeOwned>(&self, call: StateMachineCall<A::Config>) -> io::Result<T> {
         self.connection.call(Request::StateMachine(call)).await
+    }
+
+    async fn inspect<T: DeserializeOwned>(&self, inspection: Inspection) -> io::Result<T> {
+        self.connection.call(Request::<A::Config>::Inspect(inspection)).await
     }
 
     fn register(&self, responder: ApplyResponder<A::Config>) -> Id {

@@ -4,7 +4,7 @@ use crate::store::{Bug, LARGE_VALUE, Put, Store, TypeConfig, Values};
 use crate::{BUG_VAR, assert_passes, assert_reports, between, injected_bug, test_command};
 use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::storage::RaftStateMachine;
-use openraft::{Config, OptionalSerde, Raft, ReadPolicy, SnapshotPolicy};
+use openraft::{Config, OptionalSerde, Raft, ReadPolicy, SnapshotPolicy, StepDownPolicy};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use schism_openraft::{Application, Disk, Node};
@@ -51,6 +51,10 @@ impl Application for KeyValueStore {
             assert!(!is_first_time);
         }
 
+        if self.0 == Some(Bug::LogOutsideDisk) {
+            File::create(disk.dir().join("state"))?.sync_all()?;
+        }
+
         let store = Store::open(disk.keep("store", Default::default), self.0);
         Ok((store.clone(), store))
     }
@@ -77,6 +81,7 @@ impl Application for KeyValueStore {
         match std::env::var(CONFIG_VAR).ok()?.as_str() {
             "relaxed reads" => config.enable_relaxed_read = Some(true),
             "no snapshots" => config.snapshot_policy = SnapshotPolicy::Never,
+            "manual step-down" => config.removed_leader_step_down = StepDownPolicy::Never,
             "no elections" => config.enable_elect = false,
             _ => {}
         }
@@ -187,7 +192,11 @@ fn difference_after_apply_is_not_a_failure_of_snapshots() {
 
 #[test]
 fn wrong_installation_is_told_from_wrong_snapshot() {
-    for bug in [Bug::InstallKeepsOldValues, Bug::InstallIgnoresValues] {
+    for bug in [
+        Bug::InstallKeepsOldValues,
+        Bug::InstallKeepsOldValuesOfLiveSnapshot,
+        Bug::InstallIgnoresValues,
+    ] {
         let phrases = ["fails snapshot_agreement", "`install_snapshot` left another state"];
         let report = assert_reports(&mut test_command(TEST_WITH_BUG, bug), &phrases);
         assert!(!report.contains("`build_snapshot`"), "{report}");
@@ -237,6 +246,19 @@ fn summary_lists_changed_settings_and_what_was_not_tested() {
     ];
     let summary = assert_passes(&mut with_config("relaxed reads"), &phrases);
     assert!(!summary.contains("serialization"), "{summary}");
+}
+
+#[test]
+fn summary_says_that_only_the_log_was_not_simulated() {
+    let mut command = with_config("manual step-down");
+    command
+        .env(BUG_VAR, Bug::LogOutsideDisk.to_string())
+        .env("PROPTEST_CASES", "5");
+    let phrases = [
+        "no file of the log was simulated",
+        "removed_leader_step_down 150 (from none)",
+    ];
+    assert_passes(&mut command, &phrases);
 }
 
 #[test]

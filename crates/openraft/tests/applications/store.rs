@@ -19,7 +19,7 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{fmt, io};
-use tokio::sync::{RwLock, oneshot};
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock, oneshot};
 
 const FLUSH_LATENCY: Duration = Duration::from_millis(5);
 
@@ -40,6 +40,8 @@ pub(crate) enum Bug {
     IgnoresMembership,
     InstallKeepsOldValues,
     InstallIgnoresValues,
+    /// Like `InstallKeepsOldValues`, in a store that makes its current snapshot from its state.
+    InstallKeepsOldValuesOfLiveSnapshot,
     BuildOmitsKey,
     SnapshotTakesLockTwice,
     OlderSnapshotReplacesNewer,
@@ -55,6 +57,10 @@ pub(crate) enum Bug {
     SerializationDropsValues,
     FailsOnlyOnce,
     KeepsMemory,
+    /// Not a bug in itself: the state machine uses the disk, but the log does not.
+    LogOutsideDisk,
+    /// Not a bug either: a snapshot builder keeps `apply` and reads waiting from its creation.
+    BuilderHoldsLock,
     SharesStateMachine,
 }
 
@@ -285,12 +291,14 @@ impl RaftLogStorage<TypeConfig> for Store {
 pub(crate) struct SnapshotBuilder {
     store: Store,
     snapshot: Snapshot,
+    guard: Option<OwnedRwLockWriteGuard<Snapshot>>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = Values;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        self.guard = None;
         if self.store.has(Bug::SnapshotTakesLockTwice) {
             self.snapshot.meta = self.store.applied.read().await.meta.clone();
             self.snapshot.snapshot = self.store.values().await;
@@ -337,10 +345,15 @@ impl RaftStateMachine<TypeConfig> for Store {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder {
+        let mut builder = SnapshotBuilder {
             store: self.clone(),
             snapshot: self.applied.read().await.clone(),
+            guard: None,
+        };
+        if self.has(Bug::BuilderHoldsLock) {
+            builder.guard = Some(self.applied.clone().write_owned().await);
         }
+        builder
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<TypeConfig>, values: Values) -> io::Result<()> {
@@ -351,7 +364,9 @@ impl RaftStateMachine<TypeConfig> for Store {
 
         let mut installed = snapshot.clone();
         match self.bug {
-            Some(Bug::InstallKeepsOldValues) => installed.snapshot.extend(self.values().await),
+            Some(Bug::InstallKeepsOldValues | Bug::InstallKeepsOldValuesOfLiveSnapshot) => {
+                installed.snapshot.extend(self.values().await)
+            }
             Some(Bug::InstallIgnoresValues) => installed.snapshot = self.values().await,
             _ => {}
         }
@@ -361,6 +376,13 @@ impl RaftStateMachine<TypeConfig> for Store {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let saved = self.buffer().snapshot.clone();
+        if self.has(Bug::InstallKeepsOldValuesOfLiveSnapshot) {
+            let live = self.applied.read().await.clone();
+            if saved.as_ref().is_some_and(|(meta, _)| *meta == live.meta) {
+                return Ok(Some(live));
+            }
+        }
+
         Ok(saved.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
 }

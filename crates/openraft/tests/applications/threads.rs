@@ -81,12 +81,13 @@ impl Application for FileStore {
     }
 
     async fn read(&self, node: &Node<Self>) -> Result<Values, Box<dyn Error>> {
+        let reader = node.state_reader().await?;
         match self.bug {
             Some(Bug::SharesStateMachine) => drop(node.state_machine().await?),
             Some(Bug::ReadsLocally) => {}
             _ => drop(node.raft().ensure_linearizable(ReadPolicy::ReadIndex).await?),
         }
-        node.state_without_waiting().await
+        Ok(reader.read().await?)
     }
 }
 
@@ -114,24 +115,25 @@ fn assert_found(bug: Bug, phrases: &[&str]) {
 }
 
 #[track_caller]
-fn assert_correct_store_passes(flusher: FlusherKind, cases: u32) {
-    let mut command = with_bug(flusher, Bug::EntriesNotSynced);
-    command.env_remove(BUG_VAR).env("PROPTEST_CASES", cases.to_string());
+fn assert_store_passes(command: &mut Command, cases: u32) {
+    command.env("PROPTEST_CASES", cases.to_string());
 
-    let summary = assert_passes(&mut command, &["outlasts an election (4)"]);
-    assert!(!summary.contains("no file"), "{summary}");
+    let summary = assert_passes(command, &["outlasts an election (4)"]);
+    assert!(!summary.contains("durability"), "{summary}");
 }
 
+/// A read then waits for a builder, which must still get its own request.
 #[test]
-fn correct_store_passes() {
-    assert_correct_store_passes(FlusherKind::FlushThread, 5);
+fn correct_store_passes_although_its_builder_holds_a_lock() {
+    assert_store_passes(&mut with_bug(FlusherKind::FlushThread, Bug::BuilderHoldsLock), 10);
 }
 
 #[test]
 #[ignore = "takes minutes, so only .ci/full runs it"]
 fn slow_correct_store_passes_with_every_flusher() {
     for flusher in FlusherKind::VARIANTS {
-        assert_correct_store_passes(*flusher, 100);
+        let mut command = with_bug(*flusher, Bug::EntriesNotSynced);
+        assert_store_passes(command.env_remove(BUG_VAR), 100);
     }
 }
 
@@ -195,10 +197,7 @@ fn slow_further_bugs_are_reported_as_without_threads() {
 #[test]
 fn features_that_need_one_process_say_so() {
     assert_found(Bug::KeepsMemory, &["has no verdict", "use files in `Disk::dir`"]);
-    assert_found(
-        Bug::SharesStateMachine,
-        &["has no verdict", "use `Node::state_without_waiting`"],
-    );
+    assert_found(Bug::SharesStateMachine, &["has no verdict", "use `Node::state_reader`"]);
 }
 
 #[test]

@@ -39,6 +39,12 @@ impl Host {
         result
     }
 
+    /// Returns the number of syncs that have started in the data directory on the simulated disk.
+    pub fn data_dir_sync_count(&self) -> u64 {
+        let syncs = self.inner.disk.data_dir.with_disk(|disk| disk.status().counts.syncs);
+        syncs.unwrap_or(0)
+    }
+
     /// Syncs everything in the data directory, subject to the disk faults. Returns `false` if the sync fails.
     pub fn sync_data_dir(&self) -> bool {
         self.inner
