@@ -6,9 +6,9 @@ use crate::members::FIRST_NUMBER;
 use crate::storage::{InProcess, Storage};
 use crate::summary::{ScheduleCounts, Summary};
 use crate::{cluster, commands};
+use openraft::SnapshotPolicy;
 use openraft::type_config::alias::VoteOf;
 use openraft::vote::{RaftLeaderId, RaftVote};
-use openraft::{Config, SnapshotPolicy};
 use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
 use schism_property_tests::{
@@ -86,9 +86,9 @@ pub(crate) fn run_test_with<A: Application>(
             runner,
             declaration: declared_system(&*instantiate(&ScenarioBuilder::new(3).settings).cluster),
             crash_model: application.crash_model(),
-            changed_settings: ChangedSettings::new(config.clone()),
+            has_snapshots: config.snapshot_policy != SnapshotPolicy::Never,
+            changed_settings: ChangedSettings::new(config),
             untested_features: Mutex::default(),
-            config,
             has_own_config,
             serializes_messages: serializes_messages(&application),
             simplify: &simplify,
@@ -114,8 +114,7 @@ struct TestedApplication<'a> {
     runner: SearchRunner<'a>,
     declaration: DeclaredSystem,
     crash_model: CrashModel,
-    /// The application's configuration, or else openraft's defaults.
-    config: Config,
+    has_snapshots: bool,
     has_own_config: bool,
     changed_settings: ChangedSettings,
     /// What some run could not test, with the reason.
@@ -127,7 +126,7 @@ struct TestedApplication<'a> {
 impl TestedApplication<'_> {
     fn search(&self, location: &TestLocation, cases: u32) -> Result<(), Failure> {
         let mut coverage = check_property(location.file, self, cases)?.without(&STORE_POINTS);
-        if !self.has_snapshots() {
+        if !self.has_snapshots {
             coverage = coverage.without(&SNAPSHOT_POINTS);
         }
 
@@ -142,7 +141,7 @@ impl TestedApplication<'_> {
         }
 
         let mut slow_installations = ScheduleCounts::default();
-        if self.has_snapshots()
+        if self.has_snapshots
             && !SLOW_INSTALLATION_FAULTS
                 .iter()
                 .any(|kind| excluded_faults.contains(kind))
@@ -161,16 +160,12 @@ impl TestedApplication<'_> {
             untested_features: lock(&self.untested_features).clone(),
             has_own_config: self.has_own_config,
             changed_settings: self.changed_settings.describe(),
-            has_snapshots: self.has_snapshots(),
+            has_snapshots: self.has_snapshots,
             serializes_messages: self.serializes_messages,
         };
         // libtest hides what a passing test prints with `eprintln!`. The summary is informational, so errors are ignored.
         let _ = std::io::stderr().write_all(summary.to_string().as_bytes());
         Ok(())
-    }
-
-    fn has_snapshots(&self) -> bool {
-        self.config.snapshot_policy != SnapshotPolicy::Never
     }
 
     /// Runs `schedules`, of which half must be conclusive.
