@@ -9,6 +9,7 @@ import { sceneAt, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { decodeEvents, decodeOperations } from "#viewer/decode.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
+import { buildTour } from "#viewer/tour.mjs";
 import { checkDrawnLogs, LogOracle } from "./log_oracle.mjs";
 import { readPageData } from "./pages.mjs";
 
@@ -164,6 +165,8 @@ const isOnlyLeader = (oracle, { node, term }) =>
   isSame([node], nodesOf(currentLeaders(oracle))) && currentLeaders(oracle).some((leader) => leader.term === term);
 const peersOf = (oracle, node) =>
   oracle.nodes.filter((peer) => peer === node || (oracle.isRunning(peer) && oracle.isLinked(node, peer)));
+const isServingLeader = (oracle, claim) =>
+  isOnlyLeader(oracle, claim) && (!oracle.isRaft || oracle.isQuorum(peersOf(oracle, claim.node)));
 const standbyOf = (oracle) => oracle.page.scenario.sites.find(({ standby }) => standby).nodes[0];
 
 /**
@@ -174,6 +177,9 @@ const IS_TRUE = {
   conflict: (oracle, { operations }) =>
     operations.every(({ end }) => end <= oracle.t) &&
     oracle.certificates("split_brain").some((found) => isSame(found.operations, idsOf(operations))),
+  lost_write: (oracle, { operations }) =>
+    operations.every(({ end }) => end <= oracle.t) &&
+    oracle.certificates("lost_write").some((found) => String(found.operations) === String(idsOf(operations))),
   lost_writes: (oracle, { count }) =>
     count === oracle.certificates("lost_write").filter(({ at_ns }) => at_ns / 1e6 <= oracle.t).length,
   violation: (oracle, { check, at }) => at <= oracle.t && oracle.certificates(check).length > 0,
@@ -188,10 +194,9 @@ const IS_TRUE = {
     nodes.length > 1 &&
     oracle.certificates("split_brain").length > 0 &&
     nodes.every((node) => oracle.isRunning(node) && oracle.hasWrittenAsRival(node)),
-  leader: (oracle, claim) =>
-    isOnlyLeader(oracle, claim) &&
-    (!oracle.isRaft || oracle.isQuorum(peersOf(oracle, claim.node))) &&
-    (!claim.isNew || oracle.elected.length > 1),
+  leader: isServingLeader,
+  new_leader: (oracle, claim) => !oracle.isRaft && isServingLeader(oracle, claim) && oracle.elected.length > 1,
+  elected: (oracle, claim) => oracle.isRaft && isServingLeader(oracle, claim) && oracle.elected.length > 1,
   leaders: (oracle, { nodes }) => isSame(nodes, nodesOf(currentLeaders(oracle))),
   leader_without_quorum: (oracle, claim) =>
     isOnlyLeader(oracle, claim) &&
@@ -322,6 +327,17 @@ function checkDeniedWrites(oracle, deniedSince, claims, context) {
   return new Map(sites.map((name) => [name, deniedSince.get(name) ?? oracle.t]));
 }
 
+/** Checks the claims that the tour makes about a run. */
+function checkTour(oracle, tour, run) {
+  for (const { title, t, panels } of tour) {
+    const { claim } = panels[run.index];
+    if (!claim) continue;
+
+    oracle.advanceTo(Math.min(t, run.end - 0.01));
+    assert.ok(isTrue(oracle, claim), `${claim.kind} is false for ${run.system} at the stop "${title}"`);
+  }
+}
+
 /** Long logs are slow to compare, so outside a sale they are checked at only one in this many times. */
 const LOG_CHECK_INTERVAL = 50;
 
@@ -332,7 +348,10 @@ for (const name of SCENARIOS) {
     const page = readPageData(`captions/${name}`);
     const runs = page.systems.map((raw, index) => withSceneIndexes(buildRun(page, raw, index)));
     assignFeaturedSale(runs);
+    const tour = buildTour(runs);
     for (const run of runs) {
+      checkTour(new Oracle(page, page.systems[run.index]), tour, run);
+
       const oracle = new Oracle(page, page.systems[run.index]);
       let deniedSince = new Map();
       for (const [step, t] of oracle.changeTimes().entries()) {

@@ -7,8 +7,10 @@ import {
   formatCheckName,
   formatCount,
   formatList,
+  formatObservation,
   formatReceipt,
   formatSeconds,
+  formatTimes,
 } from "#viewer/format.mjs";
 import { missingQuorum } from "#viewer/run_model.mjs";
 
@@ -53,27 +55,45 @@ export function claimsOf(scene) {
 }
 
 /**
+ * Returns every claim about a scene, including those for which its caption has no room.
+ * @param {Scene} scene
+ * @returns {Claim[]}
+ */
+export const allClaimsOf = (scene) => [
+  ...(scene.saleClaims ?? violationClaims(scene)),
+  ...networkClaims(scene),
+  ...concurrentLeaderClaims(scene),
+  ...leadershipClaims(scene),
+  ...availabilityClaims(scene),
+  ...stoppedNodeClaims(scene),
+];
+
+/**
  * Returns what a caption about a sale adds until its outcome is known: concurrent leaders, or a change of leader.
  * @param {Scene} scene
  * @param {Claim[]} leadership
  * @returns {Claim[]}
  */
-function leadershipDuringSale({ run, states, saleClaims }, leadership) {
-  if (["sold_once", "oversold", "overwritten"].includes(saleClaims[0].kind)) return [];
+function leadershipDuringSale(scene, leadership) {
+  if (["sold_once", "oversold", "overwritten"].includes(scene.saleClaims[0].kind)) return [];
 
-  const nodes = run.nodes.filter((node) => states.get(node).leaderFraction === 1);
-  if (nodes.length > 1) return [{ kind: "concurrent_leaders", nodes }];
-  return leadership.filter((claim) => isChangeOfLeader(claim, run));
+  const concurrent = concurrentLeaderClaims(scene);
+  return concurrent.length ? concurrent : leadership.filter(isChangeOfLeader);
+}
+
+/** @param {Claim} claim */
+function isChangeOfLeader(claim) {
+  if (claim.kind === "local_takeover") return claim.isNew;
+  return ["elected", "leader_down", "election", "no_leader"].includes(claim.kind);
 }
 
 /**
- * @param {Claim} claim
- * @param {Run} run
+ * @param {Cluster} cluster
+ * @returns {Claim[]}
  */
-function isChangeOfLeader(claim, run) {
-  if (claim.kind === "leader") return claim.isNew && run.isRaft;
-  if (claim.kind === "local_takeover") return claim.isNew;
-  return ["leader_down", "election", "no_leader"].includes(claim.kind);
+function concurrentLeaderClaims({ run, states }) {
+  const nodes = run.nodes.filter((node) => states.get(node).leaderFraction === 1);
+  return nodes.length > 1 ? [{ kind: "concurrent_leaders", nodes }] : [];
 }
 
 /**
@@ -81,7 +101,8 @@ function isChangeOfLeader(claim, run) {
  * @param {Scene} scene
  * @returns {Claim[]}
  */
-function violationClaims({ run, t, pair }) {
+function violationClaims({ run, t, pair, loss }) {
+  if (loss) return [{ kind: "lost_write", operations: loss.operations }];
   if (pair) return [{ kind: "conflict", operations: pair.operations }];
   const occurred = run.safetyViolations.filter(({ at }) => at <= t);
   const count = occurred.filter(({ check }) => check === "lost_write").length;
@@ -131,12 +152,14 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
 
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
+  if (isNew && run.isRaft) return { kind: "elected", node, term };
+
   const { standby } = run.scene;
   const site = run.sites[run.siteOfHost.get(node)];
   if (standby !== null && !site.standby && node !== site.nodes[0]) {
     return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
   }
-  return { kind: "leader", node, term, isNew };
+  return { kind: isNew ? "new_leader" : "leader", node, term };
 }
 
 /**
@@ -254,7 +277,7 @@ export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { clien
  * @param {(node: number) => boolean} [isOmitted]
  * @returns {Claim[]}
  */
-export function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
+function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
   const kinds = /** @type {const} */ (["down", "paused"]);
   const claims = kinds.map((kind) => ({
     kind,
@@ -268,7 +291,7 @@ export function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
  * @param {Cluster} cluster
  * @returns {Claim[]}
  */
-export function networkClaims({ run, sides, blockedLinks }) {
+function networkClaims({ run, sides, blockedLinks }) {
   if (sides.length > 1) return [{ kind: "partition" }];
   const count = run.nodes.flatMap((a) => run.nodes.filter((b) => a < b && !isLinked(blockedLinks, a, b))).length;
   if (count) return [{ kind: "links_down", count }];
@@ -316,6 +339,11 @@ const formatTerm = (term, run) => (run.isRaft ? ` (term ${term})` : "");
  */
 const CLAIM_SENTENCES = {
   conflict: ["bad", ({ operations }) => `Conflicting acknowledgements: ${formatList(operations.map(formatReceipt))}.`],
+  lost_write: [
+    "bad",
+    ({ operations: [write, proof] }) =>
+      `The acknowledged write ${formatReceipt(write)} is lost: ${proof.clientName} later finds that ${formatObservation(proof)}.`,
+  ],
   lost_writes: [
     "bad",
     ({ count }) => `${formatCount(count, "acknowledged write")} ${choose(count, "was", "were")} lost.`,
@@ -332,13 +360,9 @@ const CLAIM_SENTENCES = {
     ({ nodes }, run) =>
       `Split-brain: ${formatNodes(run, nodes)} ${nodes.length === 2 ? "both" : "all"} acknowledge writes as ${run.leaderLabel}.`,
   ],
-  leader: [
-    "",
-    ({ node, term, isNew }, run) =>
-      isNew && run.isRaft
-        ? `${run.name(node)} has won the election for term ${term}.`
-        : `${run.name(node)} is the ${isNew ? "new " : ""}${run.leaderLabel}${formatTerm(term, run)}.`,
-  ],
+  leader: ["", ({ node, term }, run) => `${run.name(node)} is the ${run.leaderLabel}${formatTerm(term, run)}.`],
+  new_leader: ["", ({ node }, run) => `${run.name(node)} is the new ${run.leaderLabel}.`],
+  elected: ["", ({ node, term }, run) => `${run.name(node)} has won the election for term ${term}.`],
   leaders: [
     "",
     ({ nodes }, run) =>
@@ -419,7 +443,7 @@ const CLAIM_SENTENCES = {
   oversold: [
     "bad",
     ({ purchases }) =>
-      `Seat ${purchases[0].seat} is sold ${purchases.length === 2 ? "twice" : `${purchases.length} times`}: to ${formatBuyers(purchases)}.`,
+      `Seat ${purchases[0].seat} is sold ${formatTimes(purchases.length)}: to ${formatBuyers(purchases)}.`,
   ],
   overwritten: [
     "bad",

@@ -1,6 +1,7 @@
 // The overview at the top of a page: a headline, and a captioned cluster diagram for each run. The diagrams show the
-// state at the view's current time.
+// state at the view's current time. At a stop of the tour, that stop chooses their parts and their captions.
 
+import { renderClaim } from "#viewer/captions.mjs";
 import { frameAt } from "#viewer/cluster_picture.mjs";
 import { describeSaleRule, summarizeRuns, systemTitle } from "#viewer/cluster_scene.mjs";
 import { ClusterView } from "#viewer/cluster_view.mjs";
@@ -12,6 +13,9 @@ import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 /** @import { Overview, OverviewOptions, PlaybackHighlight, SelectOnDiagram } from "#viewer/types/cluster.d.ts" */
 /** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
+
+/** While playback is paused, the messages of this much simulated time, in ms, stay as arrows. */
+const STILL_ARROWS_MS = 300;
 
 /**
  * Renders the overview of `runs` into `container`.
@@ -79,6 +83,7 @@ function createFigure(run, view, highlights, onSelect) {
   const cluster = new ClusterView({
     title,
     onSelect: onSelect && ((target, position) => onSelect(run, target, position)),
+    targets: ["link", "partition"],
     labelClient: run.scene.featured && (({ name }) => `${name} wants a seat`),
   });
   const caption = buildElement("p", { class: "caption", role: "group", "aria-label": title, "aria-atomic": "true" });
@@ -91,11 +96,18 @@ function createFigure(run, view, highlights, onSelect) {
   );
 
   const paint = () => {
+    const panel = view.shownStop?.panels[run.index];
     const frame = frameAt(run, view.t, {
       speed: view.playing ? (view.speed ?? playbackSpeedAt(highlights, view.t)) : 0,
+      since: view.playing ? undefined : view.t - STILL_ARROWS_MS,
       showsAllMessages: view.routine,
       showsIdleCustomers: onSelect !== null,
+      ...panel,
     });
+    const isAside = Boolean(panel) && !panel.claim;
+    figure.toggleAttribute("data-dimmed", isAside);
+    if (panel) frame.caption = isAside ? [] : [renderClaim(panel.claim, run)];
+
     // During playback, captions change faster than they can be spoken.
     updateCaption(caption, frame.caption, view.playing ? "off" : "polite");
     cluster.show(frame.diagram);

@@ -2,6 +2,7 @@
 
 import { buildElement } from "#viewer/elements.mjs";
 import {
+  capitalizeSentence,
   formatCheckName,
   formatCount,
   formatList,
@@ -9,7 +10,6 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
-import { explainMinorityOutage } from "#viewer/tour.mjs";
 
 /** @import { Child } from "#viewer/types/dom.d.ts" */
 /** @import { MinorityOutage, Operation, Run } from "#viewer/types/model.d.ts" */
@@ -149,6 +149,20 @@ function evidenceTable(run, onSelect) {
       const checks = formatList([...new Set(run.evidence.get(id).map(({ check }) => formatCheckName(check)))]);
       return [operationRow(run, operation, onSelect, checks)];
     }),
+  );
+}
+
+/**
+ * Returns an explanation of why the clients of a minority were not served.
+ * @param {Run} run
+ * @param {MinorityOutage} outage
+ */
+function explainMinorityOutage(run, { minority, voters, votes, sites, sent, acknowledged, fault }) {
+  return (
+    `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. ` +
+    `That is ${votes} of ${voters} voters, and a commit needs a quorum (a majority) of ${Math.floor(voters / 2) + 1}, as does an election. ` +
+    `The clients there sent ${formatCount(sent, "operation")} in that time, with ${acknowledged} acknowledged before the fault ended.` +
+    (run.safetyViolations.length ? "" : " The clients waited, but none received an incorrect response.")
   );
 }
 

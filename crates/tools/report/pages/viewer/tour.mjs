@@ -1,368 +1,272 @@
-// The guided tour: a short sequence of stops that explains what happened in the runs.
+// The guided tour: the story of the runs, in time order. A stop makes one general point, and chooses what the cluster
+// diagrams show. Whatever it says about a system is a claim of `captions.mjs`, so the tour itself decides nothing.
 
-import { summarizeRuns, systemTitle } from "#viewer/cluster_scene.mjs";
-import {
-  capitalizeSentence,
-  formatCheckName,
-  formatClientOperation,
-  formatCount,
-  formatList,
-  formatResult,
-  formatSeconds,
-} from "#viewer/format.mjs";
-import { certificateTime } from "#viewer/run_model.mjs";
-import { isSold, SALE_WAIT_THRESHOLD_MS } from "#viewer/seat_sale.mjs";
+import { allClaimsOf } from "#viewer/captions.mjs";
+import { clusterAt, sceneAt, summarizeRuns } from "#viewer/cluster_scene.mjs";
+import { capitalizeSentence } from "#viewer/format.mjs";
 
-/** @import { Certificate, Violation } from "#json" */
-/** @import { Fault, MinorityOutage, Operation, Run, Stall } from "#viewer/types/model.d.ts" */
-/** @import { TourStop } from "#viewer/types/timeline.d.ts" */
+/** @import { Claim, Scene } from "#viewer/types/cluster.d.ts" */
+/** @import { Fault, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { TourPanel, TourStop, TourTopic } from "#viewer/types/tour.d.ts" */
 
-/** The largest number of purchases at which the tour of a sale stops. */
-const MAX_PURCHASE_STOPS = 4;
+/** Simulated time in ms after which a fault has visible effects: messages have been dropped, and clients wait. */
+const FAULT_EFFECT_MS = 400;
+/** The timelines show this many milliseconds on each side of a stop and of its operations. */
+const TIMELINE_MARGIN_MS = 500;
 
 /**
- * Returns the stops of the tour.
+ * What may happen between the main fault and the end, in the order in which it is best told.
+ * @type {TourTopic[]}
+ */
+const CONSEQUENCES = [
+  {
+    title: "Clients wait",
+    text: "Raft acknowledges a write only when a majority stores it. On a side without a majority, writes must wait.",
+    findTimes: ({ minorityOutages }, faultAt) =>
+      minorityOutages
+        .filter(({ fault, sent }) => sent && fault.from >= faultAt)
+        .map(({ fault, operations }) => Math.max(fault.from, operations[0]?.start ?? 0) + FAULT_EFFECT_MS),
+    kinds: ["minority_entry", "waits", "receipt", "no_quorum"],
+    layers: ["logs"],
+    focus: "subjects",
+  },
+  {
+    title: "A takeover",
+    text: "A node cannot tell why a leader has become silent. After a timeout, it takes over.",
+    findTimes: (run, faultAt) => (run.isRaft ? [] : firstAfter(faultAt, leaderChanges(run))),
+    kinds: ["new_leader", "local_takeover", "leaders"],
+    layers: ["timers"],
+    focus: "sides",
+    hidesRequests: true,
+  },
+  {
+    title: "An election",
+    text: "In Raft, a node whose timer runs out cannot simply take over. It needs the votes of a majority.",
+    findTimes: (run, faultAt) => (run.isRaft ? firstAfter(faultAt, leaderChanges(run)) : []),
+    kinds: ["elected"],
+    layers: ["timers", "votes", "terms"],
+    focus: "sides",
+    hidesRequests: true,
+    arrowsMs: 100,
+  },
+  {
+    title: "Two leaders",
+    text: "Two leaders alone are not yet split-brain. What matters is whether both acknowledge writes.",
+    findTimes: ({ overlaps }, faultAt) => firstAfter(faultAt, overlaps),
+    kinds: ["concurrent_leaders"],
+    layers: ["terms"],
+    focus: "subjects",
+    hidesRequests: true,
+  },
+  {
+    title: "Split-brain",
+    text: "Split-brain: two leaders both acknowledge writes, and neither knows of the other's.",
+    findTimes: findConflictTimes,
+    kinds: ["conflict", "oversold", "receipt", "stale_leaders"],
+    layers: ["terms"],
+    focus: "subjects",
+  },
+  {
+    title: "A lost write",
+    text: "An acknowledged write must not disappear, because its client relies on it.",
+    findTimes: findLossTimes,
+    kinds: ["lost_write", "overwritten", "oversold"],
+    layers: ["logs"],
+    focus: "subjects",
+  },
+  {
+    title: "A violation",
+    text: "Here, the system breaks one of its guarantees.",
+    // The stops above tell more than the name of a check.
+    findTimes: ({ scene, safetyViolations }) =>
+      scene.conflicts.length || scene.loss ? [] : safetyViolations.slice(0, 1).map(({ at }) => at),
+    kinds: ["violation", "lost_writes", "stale_leaders"],
+    layers: ["logs", "terms"],
+  },
+  {
+    title: "No progress",
+    text: "A majority of the nodes can communicate, which should be enough to serve their clients.",
+    findTimes: ({ stalls }) => stalls.map(({ from, until }) => (from + until) / 2),
+    kinds: ["stall"],
+    layers: ["terms"],
+    focus: "subjects",
+  },
+];
+
+/**
+ * Returns the stops of the tour. The runs must have been passed to `assignFeaturedSale`.
  * @param {Run[]} runs
  * @returns {TourStop[]}
  */
 export function buildTour(runs) {
-  const fault = mainFault(runs);
-  const stops = runs[0].scene?.featured ? saleStops(runs, fault) : checkerStops(runs, fault);
-  return stops.map((stop, index) => ({
-    ...stop,
-    operations: stop.operations ?? [],
-    nodes: stop.nodes ?? [],
-    number: index + 1,
-  }));
-}
+  const fault = mainFault(runs[0]);
+  const topics = [...(fault ? [faultTopic(runs[0], fault)] : []), ...CONSEQUENCES, outcomeTopic(runs)];
 
-/**
- * Returns the stops that explain the results of the checks.
- * @param {Run[]} runs
- * @param {Fault | null} fault
- * @returns {Omit<TourStop, "number">[]}
- */
-function checkerStops(runs, fault) {
-  const unsafeRun = runs.find((run) => run.safetyViolations.length);
-  const stops = [
-    fault && faultStop(runs, fault),
-    ...runs.map(splitBrainStop),
-    unsafeRun && conflictStop(unsafeRun),
-    unsafeRun && lostWriteStop(unsafeRun),
-    ...runs.flatMap((run) => run.stalls.map((span) => stallStop(run, span))),
-    ...runs.map((run) => minorityOutageStop(run, runs)),
-    ...runs.map((run) => (run === unsafeRun ? null : electionStop(run, fault))),
-    fault && recoveryStop(runs, fault),
-  ];
-  return stops.filter(Boolean);
-}
+  const stops = [];
+  let latest = 0;
+  for (const topic of topics) {
+    const times = runs.flatMap((run) => topic.findTimes(run, fault?.from ?? 0, latest)).sort((a, b) => a - b);
+    if (!times.length) continue;
 
-/**
- * Returns the stops that follow the featured seat of a sale, in time order.
- * @param {Run[]} runs
- * @param {Fault | null} fault
- */
-function saleStops(runs, fault) {
-  const { purchases, until } = runs[0].scene.featured;
-  const soldFirst = [...purchases.filter(isSold), ...purchases];
-  const ids = [...new Set(soldFirst.map(({ id }) => id))].slice(0, MAX_PURCHASE_STOPS);
+    // Keep the order of the topics if the runs allow it.
+    const stop = buildStop(topic, runs, times.find((t) => t >= latest) ?? times.at(-1));
+    if (!stop.panels.some(({ claim }) => claim)) continue;
 
-  /** @type {(Omit<TourStop, "number"> | null)[]} */
-  const stops = [
-    fault && faultStop(runs, fault),
-    ...ids.map((id) => purchaseStop(runs, id)),
-    concurrentLeadersStop(runs),
-    { title: "The outcome", text: summarizeRuns("", runs), system: null, ...windowOf(until, purchases) },
-  ];
-  return stops.filter(Boolean).sort((a, b) => a.t - b.t);
-}
-
-/**
- * Returns the stop at which every system has answered a purchase, or has kept its customer waiting.
- * @param {Run[]} allRuns
- * @param {number} id
- * @returns {Omit<TourStop, "number">}
- */
-function purchaseStop(allRuns, id) {
-  const runs = allRuns.filter(({ byId }) => byId.has(id));
-  const purchases = runs.map(({ byId }) => byId.get(id));
-  const t = Math.max(
-    ...purchases.map(({ status, start, end }) => (status === "ok" ? end : start + SALE_WAIT_THRESHOLD_MS)),
-  );
-
-  const [{ clientName, seat }] = purchases;
-  const results = purchases.map(
-    (purchase, at) => `${systemTitle(runs[at])} gives ${isSold(purchase) ? "a" : "no"} receipt.`,
-  );
-  return {
-    title: `${clientName} wants ${seat}`,
-    text: `${clientName} asks for seat ${seat}. ${results.join(" ")}`,
-    system: null,
-    operations: [id],
-    ...windowOf(t, purchases),
-  };
-}
-
-/**
- * Returns the stop at which the last of the systems first has several leaders, or null if none ever has.
- * @param {Run[]} runs
- * @returns {Omit<TourStop, "number"> | null}
- */
-function concurrentLeadersStop(runs) {
-  const starts = runs.flatMap(({ overlaps }) => overlaps.slice(0, 1)).map(({ from }) => from);
-  if (!starts.length) return null;
-
-  const t = Math.max(...starts);
-  const sentences = runs.flatMap((run) => {
-    const overlap = run.overlaps.find(({ from, until }) => from <= t && t < until);
-    return overlap
-      ? [`${systemTitle(run)}: ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel}.`]
-      : [];
-  });
-  return {
-    title: "More than one leader",
-    text: sentences.join(" "),
-    system: null,
-    t,
-    ...withMargin(Math.min(...starts), t),
-  };
+    stops.push(stop);
+    latest = Math.max(latest, stop.t);
+  }
+  return stops.sort((a, b) => a.t - b.t);
 }
 
 /**
  * Returns the longest partition or, if there is none, the longest fault.
- * @param {Run[]} runs
- */
-function mainFault(runs) {
-  const faults = runs[0]?.faults ?? [];
-  const partitions = faults.filter((fault) => fault.is_partition && fault.links.length);
-  /** @param {Fault[]} list */
-  const longest = (list) =>
-    list.reduce((best, fault) => (!best || fault.until - fault.from > best.until - best.from ? fault : best), null);
-  return longest(partitions) ?? longest(faults);
-}
-
-/**
- * @param {number} from
- * @param {number} until
- * @param {number} [fraction]
- */
-const withMargin = (from, until, fraction = 0.25) => {
-  const margin = Math.max(40, (until - from) * fraction);
-  return { from: from - margin, until: until + margin };
-};
-
-/**
- * @param {Run[]} runs
- * @param {Fault} fault
- * @returns {Omit<TourStop, "number">}
- */
-function faultStop(runs, fault) {
-  // A role such as `@leader` can refer to a different node in each system.
-  const hosts = runs.flatMap(({ faults, name, system }) =>
-    faults[fault.index].host === null
-      ? []
-      : [`${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`],
-  );
-  const host = hosts.length ? ` (${fault.target} is ${formatList(hosts)})` : "";
-  const more = runs[0].faults.length - 1;
-  const others = more ? ` It is the longest of ${runs[0].faults.length} faults.` : "";
-  const same = runs.length > 1 ? " Every system gets the same faults and the same clients." : "";
-  return {
-    title: fault.is_partition ? "The partition" : "The fault",
-    text: `${capitalizeSentence(fault.text)}${host}.${others}${same}`,
-    system: null,
-    t: fault.from,
-    ...withMargin(fault.from, fault.until, 0.15),
-  };
-}
-
-/** @param {Run} run */
-function splitBrainStop(run) {
-  if (!run.splitBrains.length) return null;
-  const overlap = run.splitBrains.reduce((best, span) =>
-    span.until - span.from > best.until - best.from ? span : best,
-  );
-  return {
-    title: "Split-brain",
-    text:
-      `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)}, ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel} for ` +
-      "the same keys, and each has acknowledged a write without knowing of the other's. In the timeline, a red bar joins them.",
-    system: run.index,
-    t: overlap.from,
-    ...withMargin(overlap.from, overlap.until, 0.15),
-    nodes: overlap.nodes,
-  };
-}
-
-/**
- * Returns the stop for the highest-ranked safety violation other than a lost write.
  * @param {Run} run
+ * @returns {Fault | undefined}
  */
-function conflictStop(run) {
-  const found = run.outcome.violations
-    .map((violation, at) => ({ ...violation, safe: !run.safetyChecks[at] }))
-    .filter(({ safe, check }) => !safe && check !== "lost_write")
-    .sort((a, b) => rankOf(a.check) - rankOf(b.check))[0];
-  if (!found) return null;
-  const { certificate, check } = found;
-  const operations = operationsOf(run, certificate);
-  const split = check === "split_brain";
-  return {
-    title: split ? "Conflicting operations" : `The violation: ${formatCheckName(check)}`,
-    text: `${capitalizeSentence(certificate.explanation.replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements." : ""}`,
-    system: run.index,
-    ...windowOf(certificateTime(run, certificate), operations),
-    operations: certificate.operations ?? [],
-    nodes: certificate.nodes ?? [],
-  };
-}
-
-const CHECK_PRIORITY = ["split_brain", "linearizability"];
-/** @param {string} check */
-const rankOf = (check) => (CHECK_PRIORITY.includes(check) ? CHECK_PRIORITY.indexOf(check) : CHECK_PRIORITY.length);
-/**
- * @param {Run} run
- * @param {Certificate} certificate
- */
-const operationsOf = (run, certificate) => (certificate.operations ?? []).map((id) => run.byId.get(id)).filter(Boolean);
-
-/**
- * Returns the time `t` and a time range that contains it and `operations`.
- * @param {number} t
- * @param {Operation[]} operations
- */
-function windowOf(t, operations) {
-  const times = operations.flatMap(({ start, end }) => [start, end]).concat(t);
-  const first = times.reduce((a, b) => Math.min(a, b));
-  const last = times.reduce((a, b) => Math.max(a, b));
-  return { t, ...withMargin(first, last, 0.35) };
+function mainFault({ faults }) {
+  const longestFirst = faults.toSorted((a, b) => b.until - b.from - (a.until - a.from));
+  return longestFirst.find((fault) => fault.is_partition && fault.links.length) ?? longestFirst[0];
 }
 
 /**
- * Returns the tour stop for a lost write. If several writes were lost, picks the one whose loss showed up soonest.
- * @param {Run} run
- */
-function lostWriteStop(run) {
-  const lost = run.outcome.violations.filter(({ check }) => check === "lost_write");
-  if (!lost.length) return null;
-  /** @param {Violation} violation */
-  const span = ({ certificate }) => {
-    const [write, witness] = operationsOf(run, certificate);
-    return witness.end - write.start;
-  };
-  const { certificate } = lost.reduce((best, found) => (span(found) < span(best) ? found : best));
-  const operations = operationsOf(run, certificate);
-  return {
-    title: "A lost write",
-    text: `${capitalizeSentence(certificate.explanation)}.${lost.length > 1 ? ` In total, ${formatCount(lost.length, "acknowledged write")} were lost.` : ""}`,
-    system: run.index,
-    ...windowOf(certificateTime(run, certificate), operations),
-    operations: certificate.operations ?? [],
-    nodes: certificate.nodes ?? [],
-  };
-}
-
-/**
- * @param {Run} run
- * @param {Stall} stall
- */
-function stallStop(run, { from, until, nodes, sentence }) {
-  return {
-    title: `${run.system} is unavailable`,
-    text: `${sentence}. In the timeline, an ochre bar joins these nodes.`,
-    system: run.index,
-    t: from,
-    ...withMargin(from, until, 0.1),
-    nodes,
-  };
-}
-
-/**
- * @param {Run} run
- * @param {Run[]} runs
- */
-function minorityOutageStop(run, runs) {
-  const outage = run.minorityOutages
-    .filter(({ sent }) => sent)
-    .reduce((best, found) => (!best || found.sent > best.sent ? found : best), null);
-  if (!outage) return null;
-  const first = outage.operations[0];
-  const example = first
-    ? ` For example, #${first.id}, ${formatClientOperation(first)}: ${formatResult(run, first)}.`
-    : "";
-  const { fault } = outage;
-  const until = Math.min(fault.until, fault.from + 2600);
-  return {
-    title: `Why ${runs.filter(({ isRaft }) => isRaft).length > 1 ? run.system : "Raft"} was unavailable`,
-    text: `${explainMinorityOutage(run, outage)}${example}`,
-    system: run.index,
-    // By then, the cluster diagram shows that the clients wait.
-    t: (fault.from + until) / 2,
-    ...withMargin(fault.from, until, 0.1),
-    operations: outage.operations.map(({ id }) => id),
-    nodes: outage.minority,
-  };
-}
-
-/**
- * Returns an explanation of why the clients of a minority were not served.
- * @param {Run} run
- * @param {MinorityOutage} outage
- */
-export function explainMinorityOutage(run, { minority, voters, votes, sites, sent, acknowledged, fault }) {
-  return (
-    `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. ` +
-    `That is ${votes} of ${voters} voters, and a commit needs a quorum (a majority) of ${Math.floor(voters / 2) + 1}, as does an election. ` +
-    `The clients there sent ${formatCount(sent, "operation")} in that time, with ${acknowledged} acknowledged before the fault ended.` +
-    (run.safetyViolations.length ? "" : " The clients waited, but none received an incorrect response.")
-  );
-}
-
-/**
- * Returns the stop for the first leader change after the fault starts.
  * @param {Run} run
  * @param {Fault} fault
+ * @returns {TourTopic}
  */
-function electionStop(run, fault) {
-  const leaders = run.tenures.filter(({ scope }) => scope === "all");
-  const change = leaders.find(
-    (span, i) => i > 0 && span.node !== leaders[i - 1].node && (!fault || span.from >= fault.from),
-  );
-  if (!change) return null;
+function faultTopic(run, fault) {
+  const t = Math.min(fault.from + FAULT_EFFECT_MS, (fault.from + fault.until) / 2);
+  const isPartitioned = clusterAt(run, t).sides.length > 1;
   return {
-    title: run.index === 0 && run.isRaft ? "Leader change" : `Leader change in ${run.system}`,
-    text:
-      `${run.system}: at ${formatSeconds(change.from)} ${run.name(change.node)} becomes leader in term ${change.term}${run.isRaft ? ", elected by a majority" : ""}. ` +
-      "In the timeline, the colour of a role bar shows the term.",
-    system: run.index,
-    t: change.from,
-    ...withMargin(change.from - 400, change.from + 200),
-    nodes: [change.node],
+    title: isPartitioned ? "The partition" : "The fault",
+    text: isPartitioned
+      ? "A partition splits the network. The nodes keep running, but their messages stop at the red line."
+      : `${capitalizeSentence(fault.text)}.`,
+    findTimes: () => [t],
+    kinds: ["leader_without_quorum", "standby_isolated", "links_down", "down", "paused", "leader", "partition"],
+    layers: ["heartbeats", "terms"],
+    hidesRequests: true,
+    arrowsMs: t - fault.from,
   };
 }
 
 /**
  * @param {Run[]} runs
- * @param {Fault} fault
- * @returns {Omit<TourStop, "number">}
+ * @returns {TourTopic}
  */
-function recoveryStop(runs, fault) {
-  const lines = runs.map(({ system, outcome }) => {
-    const recovery =
-      outcome.recovered_ms === null
-        ? "did not recover at every site in time"
-        : "served every client at the end of the run";
-    const lost = outcome.lost_acked_writes
-      ? `, and ${formatCount(outcome.lost_acked_writes, "acknowledged write")} had been lost`
-      : ", and no acknowledged write was lost";
-    return `${system} ${recovery}${lost}.`;
+function outcomeTopic(runs) {
+  const { featured } = runs[0].scene;
+  const end = featured?.until ?? Math.max(...runs.map((run) => run.end));
+  return {
+    title: "The outcome",
+    text: summarizeRuns("", runs),
+    findTimes: () => [end],
+    kinds: ["sold_once", "oversold", "overwritten", "lost_writes", "leader", "new_leader", "elected", "leaders"],
+    layers: featured ? ["logs", "terms"] : ["terms"],
+    hidesRequests: !featured,
+  };
+}
+
+/**
+ * Returns the tenures in which a node leads keys that another node led before.
+ * @param {Run} run
+ */
+function leaderChanges({ tenures }) {
+  return tenures.filter(({ node, scope, from }) => {
+    const previous = tenures.findLast((other) => other.scope === scope && other.from < from);
+    return previous && previous.node !== node;
   });
-  const last = runs[0].faults.reduce((last, { until }) => Math.max(last, until), fault.until);
+}
+
+/**
+ * Returns the start of the first span that starts at `t` or later, as a list that is empty if there is none.
+ * @param {number} t
+ * @param {{ from: number }[]} spans
+ */
+function firstAfter(t, spans) {
+  const span = spans.find(({ from }) => from >= t);
+  return span ? [span.from] : [];
+}
+
+/** @type {TourTopic["findTimes"]} */
+function findConflictTimes({ scene: { featured, conflicts } }, _faultAt, latest) {
+  // A sale follows one seat.
+  const shown = conflicts.filter(({ operations }) => !featured || operations[0].key === featured.key);
+  // A conflict lasts, so it can wait until the stops that lead up to it have been told.
+  return shown.map(({ at, until }) => (at < latest && latest < until ? latest : at));
+}
+
+/** @type {TourTopic["findTimes"]} */
+function findLossTimes({ scene: { featured, sale, loss } }) {
+  if (!featured) return loss ? [loss.at] : [];
+
+  const resolution = sale.doubleSales.find(({ key }) => key === featured.key)?.resolution;
+  return resolution ? [resolution.t] : [];
+}
+
+/**
+ * @param {TourTopic} topic
+ * @param {Run[]} runs
+ * @param {number} t
+ * @returns {TourStop}
+ */
+function buildStop(topic, runs, t) {
+  const panels = runs.map((run) => buildPanel(topic, sceneAt(run, t, 0)));
+  const operations = panels.flatMap(({ claim }) => (claim ? operationsIn(claim) : []));
   return {
-    title: "After the last fault",
-    text: lines.join(" "),
-    system: null,
-    t: last,
-    ...withMargin(last - 200, last + 800),
+    title: topic.title,
+    text: topic.text,
+    t,
+    from: Math.min(t, ...operations.map(({ start }) => start)) - TIMELINE_MARGIN_MS,
+    until: t + TIMELINE_MARGIN_MS,
+    panels,
+    operation: operations[0]?.id ?? null,
+  };
+}
+
+/**
+ * @param {TourTopic} topic
+ * @param {Scene} scene
+ * @returns {TourPanel}
+ */
+function buildPanel({ kinds, layers, focus, hidesRequests, arrowsMs = 0 }, scene) {
+  const { run, t, sides } = scene;
+  const claims = allClaimsOf(scene);
+  const [claim] = kinds.flatMap((wanted) => claims.filter(({ kind }) => kind === wanted));
+  const panel = { claim, layers, hidesRequests, since: t - arrowsMs };
+  if (!focus || !claim) return panel;
+
+  const { nodes, clients } = subjectsOf(claim, run);
+  const peers = focus === "sides" ? sides.filter((side) => side.some((node) => nodes.includes(node))).flat() : nodes;
+  return { ...panel, focus: [...peers.map(run.name), ...clients.map(run.clientName)] };
+}
+
+/**
+ * @param {Claim} claim
+ * @returns {Operation[]}
+ */
+function operationsIn(claim) {
+  if ("operations" in claim) return claim.operations;
+  if ("purchases" in claim) return claim.purchases;
+  if ("winner" in claim) return [...claim.losers, claim.winner];
+  return "purchase" in claim ? [claim.purchase] : [];
+}
+
+/**
+ * Returns the nodes and clients that a claim is about.
+ * @param {Claim} claim
+ * @param {Run} run
+ */
+function subjectsOf(claim, run) {
+  if ("nodes" in claim) return { nodes: claim.nodes, clients: [] };
+  if ("node" in claim) return { nodes: [claim.node], clients: [] };
+  if ("sites" in claim) {
+    const sites = run.sites.filter(({ name }) => claim.sites.includes(name));
+    return { nodes: sites.flatMap(({ nodes }) => nodes), clients: sites.flatMap(({ clients }) => clients) };
+  }
+
+  const operations = operationsIn(claim);
+  return {
+    nodes: operations.flatMap(({ by, client }) => by ?? run.sites[run.siteOfClient.get(client)].nodes),
+    clients: operations.map(({ client }) => client),
   };
 }

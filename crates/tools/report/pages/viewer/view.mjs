@@ -2,6 +2,7 @@
 
 /** @import { Message, Operation } from "#viewer/types/model.d.ts" */
 /** @import { RaftPosition } from "#viewer/types/raft.d.ts" */
+/** @import { TourStop } from "#viewer/types/tour.d.ts" */
 
 /** Observable view state for runs that end at `end` ms. Listeners receive the names of the fields that changed. */
 export class View {
@@ -17,6 +18,8 @@ export class View {
     this.operation = null;
     /** @type {number | null} The time under the pointer. */
     this.hover = null;
+    /** @type {TourStop[]} */
+    this.tour = [];
     /** @type {number | null} The index of the current tour stop. */
     this.stop = null;
     /** Whether heartbeats without effect are shown. */
@@ -32,6 +35,12 @@ export class View {
     this.speed = null;
     /** @type {((changed: (keyof View)[]) => void)[]} */
     this.listeners = [];
+  }
+
+  /** The current stop of the tour, or null once the time has moved away from it. */
+  get shownStop() {
+    const stop = this.tour[this.stop];
+    return stop?.t === this.t ? stop : null;
   }
 
   /** @param {(changed: (keyof View)[]) => void} listener */

@@ -2,12 +2,11 @@
 
 import type { RaftView } from "#viewer/raft_view.mjs";
 import type { Run } from "#viewer/types/model.d.ts";
-import type { TourStop } from "#viewer/types/timeline.d.ts";
 import type { View } from "#viewer/view.mjs";
 
 declare global {
   /** The viewer's state, for the playground, the browser's console and tests. */
-  var schism: { runs: Run[]; view: View; stops: TourStop[]; raftView: RaftView };
+  var schism: { runs: Run[]; view: View; raftView: RaftView };
 
   interface Window {
     schism?: typeof schism;

@@ -101,14 +101,3 @@ export interface SearchMatch extends TimelineItem {
 }
 
 export type SelectOperation = (operation: Operation) => void;
-
-export interface TourStop extends Interval {
-  number: number;
-  title: string;
-  text: string;
-  /** The index of a run, or null for all runs. */
-  system: number | null;
-  t: number;
-  operations?: number[];
-  nodes?: number[];
-}
