@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 import { test } from "node:test";
-import { raftTermColour } from "#viewer/raft_log_grid.mjs";
 import { hasRaftState, RaftSteps } from "#viewer/raft_steps.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import {
@@ -22,14 +21,15 @@ const viewport = { width: 1280, height: 720 };
 
 const sentenceOf = (page) => page.locator(".raft-sentence").textContent();
 /** Returns what the view shows of the current step. */
-const screenOf = (page) => page.locator(".raft-sentence, .raft-node, .raft-logs, .raft-time").allTextContents();
+const screenOf = (page) => page.locator(".raft-sentence, .raft [data-node], .raft-logs, #raft-now").allTextContents();
+const selectNode = (page, node) => page.getByRole("button", { name: `Raft view: node n${node}` }).click();
 const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-digest");
 
 /** Steps forward until the sentence matches. */
 async function stepUntil(page, pattern) {
   const isFound = await page.evaluate((source) => {
     /** @type {HTMLButtonElement} */
-    const next = document.querySelector(".raft-forward");
+    const next = document.querySelector("#raft-step");
     const matches = () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent);
     // At the end of an open-ended run, the button starts a longer run instead of being disabled.
     do next.click();
@@ -68,16 +68,14 @@ testWithEngine(
     await page.getByRole("link", { name: "Explore Raft" }).click();
     await page.waitForSelector(".raft-sentence");
     await stepUntil(page, /^n1 becomes the leader of term 1/);
-    await page.getByRole("button", { name: /^AppendEntries from n1 to n3/ }).click();
+    await page.getByRole("button", { name: "AppendEntries from n1 to n3" }).click();
     await fork(page, "Drop this message");
-    assert.deepEqual(
-      await page.locator(".raft-rpc.dropped").evaluateAll((all) => all.map(({ dataset }) => dataset.key)),
-      ["link 1 3"],
-    );
+    assert.equal(await page.locator(".raft [data-dropped]").count(), 1);
+    assert.match(await page.locator(".raft-panel").textContent(), /AppendEntries n1 → n3, dropped/);
     await stepUntil(page, /^n1 commits index 1/);
     await fork(page, "Submit a write");
     await stepUntil(page, /^n1 appends index 2, which holds a client's command: put k0=/);
-    await page.click('[data-key="node 1"]');
+    await selectNode(page, 1);
     assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), [
       "Crash n1",
       "Partition n1 from the others",
@@ -86,18 +84,18 @@ testWithEngine(
     await fork(page, "Crash n1");
     await stepUntil(page, /^n1 crashes/);
     await stepUntil(page, /^n\d appends index/);
-    await page.click('[data-key="node 2"]');
+    await selectNode(page, 2);
     await fork(page, "Time out n2");
     await stepUntil(page, /^n2 times out early and starts an election for term 2/);
     await stepUntil(page, /^n2 becomes the leader of term 2/);
-    await page.click('[data-key="node 1"]');
+    await selectNode(page, 1);
     const screen = await screenOf(page);
     const digestBeforeRestart = await digestOf(page);
     await fork(page, "Restart n1");
     assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
     await stepUntil(page, /^n1 restarts with term 1/);
 
-    const seconds = parseFloat(await page.locator(".raft-time").textContent());
+    const seconds = parseFloat(await page.locator("#raft-now").textContent());
     await waitUntil(page, (t) => location.hash.includes(`&t=${t}&`), seconds);
     const shared = await fixture.visit(engine, { hash: new URL(page.url()).hash, viewport });
     await shared.page.waitForSelector(".raft-sentence");
@@ -139,7 +137,7 @@ testWithEngine("wasm", "the Raft view shows the run of the diagrams, and its act
   assert.match(await sentenceOf(page), /^n1 commits index 2/);
 
   assert.equal(await page.getByRole("button", { name: "Submit a write" }).count(), 0, "a sale has only purchases");
-  await page.click('[data-key="node 5"]');
+  await selectNode(page, 5);
   await page.getByRole("button", { name: "Time out n5" }).click();
   await page.getByText(/^Forked: n5 times out/).waitFor();
   await page.keyboard.press("e");
@@ -154,33 +152,33 @@ testWithEngine(
   async (engine) => {
     const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
     await page.waitForSelector(".raft-sentence");
-    assert.equal(await page.locator(".raft-node.follower", { hasText: /term 0.*timeout in/ }).count(), 5);
-    await page.click(".raft-forward");
+    assert.equal(await page.locator(".raft [data-role=follower]:has([data-timer])", { hasText: "term 0" }).count(), 5);
+    await page.click("#raft-step");
     assert.match(await sentenceOf(page), /^n1 times out and starts an election for term 1/);
     await stepUntil(page, /^n1 commits index 2/);
-    await page.click('[data-key="node 1"]');
+    await selectNode(page, 1);
     await fork(page, "Partition n1 from the others");
-    await page.click('[data-key="node 2"]');
+    await selectNode(page, 2);
     await fork(page, "Move n2 to the other side");
     await stepUntil(page, /^n[345] becomes the leader/);
     const early = await screenOf(page);
-    const position = await page.locator(".raft-slider").inputValue();
+    const position = await page.locator("#raft-time").inputValue();
     for (let endS = 30; endS <= 120; endS += 30) {
       await page.keyboard.press("End");
-      await page.click(".raft-forward");
+      await page.click("#raft-step");
       await waitUntil(
         page,
-        (seconds) => parseFloat(document.querySelector(".raft-time").textContent) > seconds - 0.01,
+        (seconds) => parseFloat(document.querySelector("#raft-now").textContent) > seconds - 0.01,
         endS,
       );
     }
-    assert.equal(await page.locator(".link.cut").count(), 12, "the partition lasts");
-    assert.equal(await page.locator(".raft-node.leader").count(), 2, "the partition lasts");
+    assert.equal(await page.locator(".raft [data-partition]").count(), 1, "the partition lasts");
+    assert.equal(await page.locator(".raft [data-role=leader]").count(), 2, "the partition lasts");
     await fork(page, "Submit a write");
     await stepUntil(page, /^n[345] appends .* a client's command/);
     await fork(page, "Heal the partition");
     await stepUntil(page, /^n1 steps down/);
-    await page.locator(".raft-slider").fill(position);
+    await page.locator("#raft-time").fill(position);
     assert.deepEqual(await screenOf(page), early);
     assert.deepEqual(errors, []);
     await context.close();
@@ -192,7 +190,7 @@ testWithEngine(
   "a write to a stale leader reaches two of five nodes, and is deleted later",
   async (engine) => {
     const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
-    const currentSeconds = async () => parseFloat(await page.locator(".raft-time").textContent());
+    const currentSeconds = async () => parseFloat(await page.locator("#raft-now").textContent());
     const termsOfLogs = () =>
       page
         .locator(".raft-logs tbody tr")
@@ -200,7 +198,7 @@ testWithEngine(
           rows.map((row) => [...row.querySelectorAll(".entry")].map(({ textContent }) => textContent).join("")),
         );
     const actOn = async (node, label) => {
-      await page.click(`[data-key="node ${node}"]`);
+      await selectNode(page, node);
       await fork(page, label);
     };
 
@@ -217,7 +215,7 @@ testWithEngine(
     assert.ok((await currentSeconds()) < sentAt + 1, "the second write does not wait for the first");
 
     await page.keyboard.press("End");
-    for (let press = 0; press < 10; press++) await page.keyboard.press("ArrowLeft");
+    for (let press = 0; press < 10; press++) await page.keyboard.press("Shift+ArrowLeft");
     assert.deepEqual(await termsOfLogs(), ["1111", "1111", "11122", "11122", "11122"]);
 
     await fork(page, "Heal the partition");
@@ -228,10 +226,6 @@ testWithEngine(
     await context.close();
   },
 );
-
-test("the first hundred terms have different colours", () => {
-  assert.equal(new Set(Array.from({ length: 100 }, (_, term) => raftTermColour(term))).size, 100);
-});
 
 test("every system of the playground that has a Raft view supports the action Time out", async () => {
   const ask = async (request) =>

@@ -22,13 +22,13 @@ test("a button opens the view, the keys step through it, and the link restores t
   const { page, context, errors } = await open("raft-nine-nodes", "#t=0");
   await page.click("#open-raft");
   const start = await positionOf(page);
-  await page.keyboard.press("ArrowRight");
+  await page.keyboard.press("Shift+ArrowRight");
   assert.match(await sentenceOf(page), /^n\d votes for n1 in term 1: /);
-  await page.keyboard.press("ArrowLeft");
+  await page.keyboard.press("Shift+ArrowLeft");
   assert.deepEqual(await positionOf(page), start);
   await page.keyboard.press("e");
   assert.match(await sentenceOf(page), /starts an election for term 2, voting for itself: it has won the pre-vote/);
-  await page.keyboard.press("ArrowRight");
+  await page.keyboard.press("Shift+ArrowRight");
   const position = await positionOf(page);
   await waitUntil(page, (step) => location.hash.endsWith(`&step=${step}`), position.step);
   await page.reload();
@@ -50,18 +50,53 @@ test("a button opens the view, the keys step through it, and the link restores t
 
 test("a message opens its fields, and state that was not reported is not shown", async () => {
   const { page, context } = await open("raft-nine-nodes", "#view=raft&t=0");
-  await page.getByRole("button", { name: /^RequestVote from n1 to n4/ }).press("Enter");
+  const message = page.getByRole("button", { name: "RequestVote from n1 to n4" });
+  await message.press("Enter");
   assert.match(
     await page.locator(".raft-panel").innerText(),
     /RequestVote n1 → n4, in flight\s+term\s+1\s+candidateId\s+n1/,
   );
-  assert.equal(await page.evaluate(() => document.activeElement.getAttribute("data-key")), "link 1 4");
-  assert.equal(await page.getByText("timer not reported").count(), 9);
-  assert.match(
-    await page.locator(".raft-key").textContent(),
-    /Not reported: election timers, nextIndex and matchIndex/,
-  );
-  assert.match(await page.locator(".raft-note").textContent(), /pre-vote.*lease.*vote twice in one term/);
+  assert.ok(await message.evaluate((button) => button.matches("[aria-current]:focus")));
+  assert.match(await page.locator(".raft-key").textContent(), /Not reported: nextIndex and matchIndex/);
+  assert.match(await page.locator(".raft-note").textContent(), /a term may have two leaders\. This is safe: /);
+  await context.close();
+});
+
+test("the view shows the sites, customers and nodes of the overview, in the same arrangement", async () => {
+  const { page, context } = await open("seat-14c", "#t=5.79");
+  /** Returns the names of the parts of a picture: those on the left and then those on the right, from the top. */
+  const arrangementOf = (picture) =>
+    page.locator(`${picture} svg`).evaluate((svg) => {
+      const { left, width } = svg.getBoundingClientRect();
+      const parts = [...svg.querySelectorAll("[data-node], [data-client]")].map((part) => {
+        const { x, y } = part.getBoundingClientRect();
+        return { name: part.dataset.node ?? part.dataset.client, isRight: Number(x > left + width / 2), y };
+      });
+      return parts.sort((a, b) => a.isRight - b.isRight || a.y - b.y).map(({ name }) => name);
+    });
+  const overview = await arrangementOf('.cluster[data-system="raft"]');
+  assert.deepEqual(overview, ["Ana", "n1", "n2", "Ben", "n3", "n4", "n5"]);
+
+  await page.click("#open-raft");
+  assert.deepEqual(await arrangementOf(".raft-cluster"), overview);
+  assert.match(await sentenceOf(page), /^n5 starts an election for term 2/);
+  assert.match(await page.locator('.raft [data-node="n5"]').textContent(), /term 2.*voted n5/);
+  // This system does not report its timers.
+  assert.equal(await page.locator(".raft [data-timer]").count(), 4);
+  await context.close();
+});
+
+test("on a phone, a tap selects a node, and the picture, the logs and the details are in the window", async () => {
+  const phone = { viewport: { width: 390, height: 664 }, hasTouch: true };
+  const { page, context } = await open("seat-14c", "#view=raft&t=5.79", phone);
+  await page.getByRole("button", { name: "Raft view: node n5" }).tap();
+  assert.match(await page.locator(".raft-box").textContent(), /^n5.*candidate/);
+
+  const controls = await page.locator(".raft-controls").boundingBox();
+  for (const part of [".raft-cluster", ".raft-logs", ".raft-box"]) {
+    const { y, height } = await page.locator(part).boundingBox();
+    assert.ok(y >= 0 && y + height <= controls.y, part);
+  }
   await context.close();
 });
 
@@ -70,7 +105,7 @@ test("the legend explains only what is shown, and a selection does not hide the 
   assert.doesNotMatch(await page.locator(".raft-legend").textContent(), /conflicts/);
   await page.evaluate(() => schism.raftView.open({ t: 5900 }));
   assert.match(await page.locator(".raft-legend").textContent(), /conflicts with n\d, the leader/);
-  await page.click('[data-key="node 2"]');
+  await page.getByRole("button", { name: "Raft view: node n2" }).click();
   assert.match(await page.locator(".raft-panel").textContent(), /^Active fault: isolation of n1.*known leader/);
   await context.close();
 });
@@ -79,7 +114,7 @@ for (const colorScheme of ["light", "dark"]) {
   test(`nine nodes fit on one screen and are accessible in the ${colorScheme} theme`, async () => {
     const { page, context } = await open("raft-nine-nodes", "#view=raft&t=4.5", { colorScheme });
     const boxes = await page
-      .locator(".raft-node, .raft-logs, .raft-panel, .raft-controls")
+      .locator(".raft-cluster [title^=node], .raft-logs, .raft-panel, .raft-controls")
       .evaluateAll((all) => all.map((element) => element.getBoundingClientRect().toJSON()));
     assert.ok(
       boxes.every(
@@ -92,7 +127,7 @@ for (const colorScheme of ["light", "dark"]) {
         boxes.every((b) => a === b || a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top),
       ),
     );
-    assert.equal(await page.locator(".raft-cluster .cut").count(), 16);
+    assert.equal(await page.locator(".raft [data-partition]").count(), 1);
     assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
     await context.close();
   });

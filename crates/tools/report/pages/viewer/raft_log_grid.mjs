@@ -5,6 +5,7 @@ import { formatOperation } from "#viewer/format.mjs";
 import { isSameEntry } from "#viewer/node_state.mjs";
 import { lastLogPosition, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { newestLeader } from "#viewer/raft_steps.mjs";
+import { termColour } from "#viewer/theme.mjs";
 
 /** @import { RaftNarrator } from "#viewer/raft_sentences.mjs" */
 /** @import { RaftSteps } from "#viewer/raft_steps.mjs" */
@@ -13,15 +14,6 @@ import { newestLeader } from "#viewer/raft_steps.mjs";
 
 /** The number of columns that fit without scrolling. */
 const LOG_GRID_COLUMNS = 13;
-/** The golden angle in degrees. As the difference in hue between consecutive terms, it keeps nearby terms far apart. */
-const TERM_HUE_STEP = 137.5;
-
-/**
- * Returns the CSS colour of a term. Terms that are 5, 8 or 13 apart have similar hues, so they differ in lightness.
- * @param {number} term
- */
-export const raftTermColour = (term) =>
-  term ? `oklch(${[0.9, 0.81, 0.72][term % 3]} 0.12 ${(75 + (term - 1) * TERM_HUE_STEP) % 360})` : "#c9ced6";
 
 /**
  * Returns the state whose log the others are compared with: the newest leader's, unless a log holds an entry of a later
@@ -254,7 +246,7 @@ function buildLogCell(run, state, { first, last }, { term, classes }, meanings) 
     {
       class: `raft-cell ${classes.join(" ")} ${first === last ? "" : "range"}`,
       title: title || null,
-      style: term === null ? "" : `--term: ${raftTermColour(term)}`,
+      style: term === null ? "" : `--term: ${termColour(term)}`,
     },
     buildElement("span", {}, String(text)),
   );
@@ -274,7 +266,7 @@ export function buildLogKeys(model, states, columns) {
     const isEntry = !["snapshot", "next", "match"].includes(name);
     const attributes = {
       class: `raft-cell ${name} ${isEntry ? "entry" : ""}`,
-      style: isEntry ? `--term: ${raftTermColour(example.term)}` : "",
+      style: isEntry ? `--term: ${termColour(example.term)}` : "",
       "aria-hidden": "true",
     };
     const sample = buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : ""));

@@ -1,17 +1,21 @@
 // The Raft view: the nodes, logs and messages of a run, one step at a time. The viewer and the playground both use it.
 
+import { ClusterView } from "#viewer/cluster_view.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { formatCheckName, formatSeconds } from "#viewer/format.mjs";
-import { isMotionAllowed } from "#viewer/playback.mjs";
-import { buildNodeCards, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
-import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "#viewer/raft_log_grid.mjs";
-import { DROP_REASONS, rpcLabel, toCamelCase } from "#viewer/raft_messages.mjs";
-import { formatFault } from "#viewer/raft_sentences.mjs";
+import { FrameLoop } from "#viewer/playback.mjs";
+import { PlayerBar } from "#viewer/player_bar.mjs";
+import { buildStepDiagram, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
+import { buildLogGrid, buildLogKeys, layoutLogColumns } from "#viewer/raft_log_grid.mjs";
+import { DROP_REASONS, raftRoleOf, rpcLabel, toCamelCase } from "#viewer/raft_messages.mjs";
+import { currentVoteOf, formatFault } from "#viewer/raft_sentences.mjs";
 import { hasRaftState, newestLeader, RaftSteps } from "#viewer/raft_steps.mjs";
+import { TERM_INK, termColour } from "#viewer/theme.mjs";
 
+/** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Attributes, Child, Children } from "#viewer/types/dom.d.ts" */
 /** @import { NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
-/** @import { RaftPosition, RaftSelection, RaftTarget, RaftViewOptions, Rpc, Step } from "#viewer/types/raft.d.ts" */
+/** @import { RaftPosition, RaftTarget, RaftViewOptions, Rpc, Step } from "#viewer/types/raft.d.ts" */
 
 /** How long playback shows each step, in wall-clock ms. */
 const PLAYBACK_STEP_MS = 1200;
@@ -21,9 +25,8 @@ const MOVE_REPORT_DELAY_MS = 150;
 const MAX_LISTED = 3;
 
 const OPENRAFT_NOTE =
-  "By default, this store uses pre-vote: unless its timeout is forced, a node raises its term only if it can win. " +
-  "It has a lease: followers of a live leader deny votes, and a leader in a minority soon stops appending. " +
-  "A node may vote twice in one term, so a term may have two leaders. Logs start at index 0.";
+  "Unlike the paper, openraft uses pre-vote and leases, and a term may have two leaders. This is safe: a node that " +
+  "votes for the second refuses the first, so only one of them keeps a majority.";
 const PAPER_NOTE =
   "raft-paper has no pre-vote and no lease, unlike the system raft: in a minority, candidates keep raising their " +
   "terms, and a leader keeps appending.";
@@ -60,17 +63,21 @@ export class RaftView {
     this.onExtend = onExtend;
     /** @type {Run[]} */
     this.runs = [];
-    /** @type {RaftSelection | null} */
+    /** @type {DiagramTarget | null} */
     this.selection = null;
-    /** @type {ReturnType<typeof setInterval> | null} */
-    this.timer = null;
+    this.loop = new FrameLoop((isRunning) => this.bar.showPlaying(isRunning));
+    this.cluster = new ClusterView({
+      title: "Raft view",
+      targets: [],
+      inheritsFontSize: true,
+      onSelect: (target) => this.select(target),
+    });
     this.parts = this.buildParts(closeLabel);
+    this.bar = this.buildBar();
 
     Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
+    container.style.setProperty("--term-ink", TERM_INK);
     container.append(this.buildScreen(buttons));
-
-    // Capture keys before the shortcuts of the page underneath.
-    addEventListener("keydown", (event) => this.isOpen && this.handleKey(event), { capture: true });
   }
 
   /**
@@ -93,9 +100,6 @@ export class RaftView {
      */
     const button = (name, label, onclick, attributes = {}) =>
       buildElement("button", { class: `raft-${name}`, type: "button", onclick, ...attributes }, label);
-    const seek = () => {
-      this.go(this.visible[Number(this.parts.slider.value)]);
-    };
     const refilter = () => {
       this.selectRun(this.model.run, this.position);
     };
@@ -107,26 +111,42 @@ export class RaftView {
       actions: part("actions", "span"),
       close: button("close", closeLabel, () => this.close()),
       narration: part("narration", "div", { "aria-live": "polite" }),
-      cluster: part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
       logs: part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }),
       key: part("key", "div"),
       note: part("note", "p"),
       panel: part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" }),
-      play: button("play", "Play", () => this.togglePlayback()),
-      previous: button("previous-moment", "Previous", () => this.goToPreviousMoment(), {
-        title: "Previous moment (Page Up)",
-      }),
-      next: button("next-moment", "Next", () => this.goToNextMoment(), { title: "Next moment (Page Down)" }),
-      back: button("back", "\u2190 Step", () => this.move(-1), { "aria-label": "Step back" }),
-      forward: button("forward", "Step \u2192", () => this.move(1), { "aria-label": "Step forward" }),
       marks: part("marks", "div", { "aria-hidden": "true" }),
-      slider: part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: seek }),
       caption: part("caption", "p"),
-      time: part("time", "output"),
       idle: part("idle", "input", { type: "checkbox", onchange: refilter }),
       election: button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
       violation: button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }),
     };
+  }
+
+  buildBar() {
+    const { parts } = this;
+    const heartbeats = buildElement("label", {}, parts.idle, " Heartbeats");
+    const element = buildElement("div", { class: "raft-controls" }, heartbeats, parts.election, parts.violation);
+    const bar = new PlayerBar(element, {
+      idPrefix: "raft-",
+      back: () => this.goToPreviousMoment(),
+      next: () => this.goToNextMoment(),
+      toggle: () => this.togglePlayback(),
+      axis: { seek: (position) => this.go(this.visible[position]), step: (direction) => this.move(direction) },
+      keys: {
+        Home: () => this.go(this.visible[0]),
+        End: () => this.go(this.visible.at(-1)),
+        e: () => parts.election.click(),
+        v: () => parts.violation.click(),
+        h: () => parts.idle.click(),
+        // Only the report has this button.
+        t: () => document.getElementById("theme")?.click(),
+        Escape: () => (this.selection ? this.select(null) : this.close()),
+      },
+    });
+    bar.slider.before(parts.marks);
+    bar.slider.after(parts.caption);
+    return bar;
   }
 
   /** @param {HTMLElement[]} buttons */
@@ -140,22 +160,7 @@ export class RaftView {
 
     const head = group("head", parts.title, parts.status, parts.systems, parts.actions, buttons, parts.close);
     const side = group("side", parts.logs, parts.key, parts.panel, parts.note);
-    const track = group("track", parts.marks, parts.slider, parts.caption);
-    const heartbeats = buildElement("label", {}, parts.idle, " Heartbeats");
-    const controls = group(
-      "controls",
-      parts.play,
-      parts.previous,
-      parts.next,
-      parts.back,
-      parts.forward,
-      track,
-      parts.time,
-      heartbeats,
-      parts.election,
-      parts.violation,
-    );
-    return group("screen", head, parts.narration, parts.cluster, side, controls);
+    return group("screen", head, parts.narration, group("cluster", this.cluster.element), side, this.bar.element);
   }
 
   get isOpen() {
@@ -187,7 +192,7 @@ export class RaftView {
     const wasOpen = this.isOpen;
     this.container.hidden = !position || !this.runs.length;
     document.documentElement.classList.toggle("raft-open", this.isOpen);
-    this.stopPlayback();
+    this.loop.stop();
     if (!this.isOpen) return false;
     this.selectRun(this.runs.find(({ system }) => system === position.system) ?? this.runs[0], position);
     // Taking the focus from an enclosing page would scroll that page.
@@ -260,7 +265,7 @@ export class RaftView {
 
   /** @param {number} direction */
   move(direction) {
-    this.stopPlayback();
+    this.loop.stop();
     if (direction > 0 && !this.adjacentStep(1)) this.extend(() => this.move(1));
     else this.go(this.adjacentStep(direction));
   }
@@ -271,14 +276,14 @@ export class RaftView {
 
   /** Goes to the next moment or, after the last, to the next step. */
   goToNextMoment() {
-    this.stopPlayback();
+    this.loop.stop();
     const next = this.moments.find(({ index }) => index > this.step.index);
     if (next) this.go(next);
     else this.move(1);
   }
 
   goToPreviousMoment() {
-    this.stopPlayback();
+    this.loop.stop();
     this.go(this.moments.findLast(({ index }) => index < this.step.index) ?? this.visible[0]);
   }
 
@@ -306,61 +311,27 @@ export class RaftView {
   }
 
   togglePlayback() {
-    if (this.timer !== null) {
-      this.stopPlayback();
+    if (this.loop.isRunning) {
+      this.loop.stop();
       return;
     }
 
     const advance = () => {
       const next = this.adjacentStep(1);
       this.go(next);
-      if (!next || this.step.violations.length) this.stopPlayback();
+      if (!next || this.step.violations.length) this.loop.stop();
       if (!next) this.extend(() => this.togglePlayback());
     };
-    this.timer = setInterval(advance, PLAYBACK_STEP_MS);
-    this.parts.play.textContent = "Pause";
+    this.loop.start(advance, PLAYBACK_STEP_MS);
     advance();
   }
 
-  stopPlayback() {
-    clearInterval(this.timer);
-    this.timer = null;
-    this.parts.play.textContent = "Play";
-  }
-
-  /** @param {RaftSelection | null} target */
+  /** @param {DiagramTarget | null} target */
   select(target) {
-    const isSelected = this.selection?.node === target?.node && this.selection?.link === target?.link;
+    const isSelected = this.selection?.node === target?.node && this.selection?.message === target?.message;
     this.selection = isSelected ? null : target;
-    this.stopPlayback();
+    this.loop.stop();
     this.render();
-  }
-
-  /** @param {KeyboardEvent} event */
-  handleKey(event) {
-    // The viewer switches the theme with `t`.
-    if (event.ctrlKey || event.metaKey || event.altKey || event.key === "t") return;
-    event.stopPropagation();
-    const act = {
-      ArrowRight: () => this.move(1),
-      ArrowLeft: () => this.move(-1),
-      PageDown: () => this.goToNextMoment(),
-      PageUp: () => this.goToPreviousMoment(),
-      " ": () => this.togglePlayback(),
-      Home: () => this.go(this.visible[0]),
-      End: () => this.go(this.visible.at(-1)),
-      e: () => this.go(this.nextElection()),
-      v: () => this.go(this.nextViolation()),
-      h: () => this.parts.idle.click(),
-      Escape: () => (this.selection ? this.select(null) : this.close()),
-    }[event.key];
-    const target = /** @type {Element} */ (event.target);
-    const pressesControl = event.key === " " && target.closest("button, input");
-    const scrollsLogs = event.key.startsWith("Arrow") && target === this.parts.logs;
-    if (!act || pressesControl || scrollsLogs) return;
-
-    event.preventDefault();
-    act();
   }
 
   render() {
@@ -373,8 +344,9 @@ export class RaftView {
     const isNotable = ({ sentIn, receivedIn, message }) =>
       message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);
     const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || isNotable(rpc));
-    const selectedRpcs = groupRpcsByLink(rpcs, step).get(this.selection?.link);
-    if (this.selection?.link && !selectedRpcs) this.selection = null;
+    const links = groupRpcsByLink(rpcs, step);
+    const selectedRpcs = links.get(this.selection?.message);
+    if (this.selection?.message && !selectedRpcs) this.selection = null;
 
     parts.systems.replaceChildren(
       ...this.runs.map((run) =>
@@ -393,10 +365,8 @@ export class RaftView {
     );
     parts.actions.replaceChildren(...this.buildActions({}));
     this.renderStory();
-    replaceWithMotion(
-      parts.cluster,
-      buildNodeCards(model, step, states, rpcs, this.selection, (target) => this.select(target)),
-    );
+    this.cluster.selection = this.selection;
+    this.cluster.show(buildStepDiagram(model, step, states, links));
 
     const columns = layoutLogColumns(model, step, states);
     parts.logs.replaceChildren(buildLogGrid(model, step, states, columns));
@@ -406,11 +376,7 @@ export class RaftView {
     // Keep the newest entries in view, to the left of the three columns of indexes.
     parts.logs.scrollLeft = newestLeft - 0.6 * parts.logs.clientWidth;
 
-    const keys = [
-      ...buildLogKeys(model, states, columns),
-      ...(rpcs.length ? buildRpcKeys() : []),
-      buildUnreportedKey(model),
-    ];
+    const keys = [...buildLogKeys(model, states, columns), buildUnreportedKey(model)];
     parts.key.replaceChildren(buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys));
 
     const selected = selectedRpcs
@@ -454,8 +420,7 @@ export class RaftView {
     const { parts, visible } = this;
     const marks = visible.map(markOf);
     const lastIndex = visible.length - 1;
-    parts.slider.max = String(lastIndex);
-    parts.slider.style.setProperty("--terms", termGradient(visible));
+    this.bar.slider.style.setProperty("--terms", termGradient(visible));
     parts.marks.replaceChildren(
       ...marks.flatMap((mark, i) =>
         mark ? [buildElement("i", { style: `left: ${(100 * i) / lastIndex}%` }, STEP_MARKS[mark])] : [],
@@ -470,14 +435,13 @@ export class RaftView {
   }
 
   renderControls() {
-    const { parts, step } = this;
-    parts.slider.value = String(this.visible.findLastIndex(({ index }) => index <= step.index));
-    parts.slider.ariaValueText = formatSeconds(step.t);
-    parts.time.textContent = formatSeconds(step.t);
-    parts.back.disabled = !this.adjacentStep(-1);
-    parts.forward.disabled = !this.adjacentStep(1) && !this.openEndMs;
-    parts.previous.disabled = parts.back.disabled;
-    parts.next.disabled = parts.forward.disabled;
+    const { bar, parts, step, visible } = this;
+    const position = visible.findLastIndex(({ index }) => index <= step.index);
+    bar.showTime(step.t, position, visible.length - 1);
+    bar.back.disabled = !this.adjacentStep(-1);
+    bar.next.disabled = !this.adjacentStep(1) && !this.openEndMs;
+    bar.stepBack.disabled = bar.back.disabled;
+    bar.step.disabled = bar.next.disabled;
     parts.election.disabled = !this.nextElection();
   }
 
@@ -490,7 +454,7 @@ export class RaftView {
           type: "button",
           class: "raft-action",
           onclick: () => {
-            this.stopPlayback();
+            this.loop.stop();
             if (this.container.ariaBusy !== "true") act();
           },
         },
@@ -517,7 +481,7 @@ export class RaftView {
       : "Select a node or a message for details.";
     const usage = matchMedia("(pointer: coarse)").matches
       ? purpose
-      : `${purpose} \u2190 and \u2192 step, Page Down skips to the next moment, and the space bar plays.`;
+      : `${purpose} \u2192 goes to the next moment, Shift+\u2192 to the next event, and Space plays.`;
     return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) =>
       buildElement("p", { class: "raft-hint" }, text),
     );
@@ -550,13 +514,16 @@ export class RaftView {
 
   /** @param {NodeState} state */
   buildNodeDetails(state) {
-    const { node, leader, progress } = state;
+    const { node, leader, progress, timer } = state;
     const { name } = this.model.run;
     const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
     /** @param {"next" | "match"} part */
     const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
 
     const fields = [];
+    if (raftRoleOf(state)) fields.push(["role", raftRoleOf(state)]);
+    if (currentVoteOf(state)) fields.push(["votedFor", name(currentVoteOf(state))]);
+    if (timer) fields.push(["timeout", `at ${formatSeconds(timer.from + timer.duration)}`]);
     if (leader) fields.push(["known leader", name(leader)]);
     if (followers.length) fields.push(["nextIndex", list("next")], ["matchIndex", list("match")]);
     return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ state }));
@@ -614,7 +581,6 @@ function buildUnreportedKey({ run, narrator, steps }) {
   const canHaveProgress = narrator.hasLog && steps.some(({ leaderTerm }) => leaderTerm !== null);
   const expected = {
     vote: "votes",
-    election_timer: "election timers",
     ...(canHaveProgress && { progress: "nextIndex and matchIndex" }),
   };
   const absent = Object.entries(expected)
@@ -650,29 +616,8 @@ function buildDetailBox(heading, fields, actions) {
 function termGradient(steps) {
   const stops = steps.flatMap(({ leaderTerm }, i) => {
     if (leaderTerm === steps[i + 1]?.leaderTerm) return [];
-    const colour = leaderTerm === null ? "var(--line)" : raftTermColour(leaderTerm);
+    const colour = leaderTerm === null ? "var(--line)" : termColour(leaderTerm);
     return [`${colour} 0 ${(100 * (i + 1)) / steps.length}%`];
   });
   return `linear-gradient(to right, ${stops.join(", ")})`;
-}
-
-/**
- * Replaces the children of the diagram, and moves each message from its previous place to its new one.
- * @param {HTMLElement} diagram
- * @param {Element[]} children
- */
-function replaceWithMotion(diagram, children) {
-  /** @returns {NodeListOf<HTMLElement>} */
-  const findLabels = () => diagram.querySelectorAll("[data-message]");
-  const places = new Map(
-    [...findLabels()].map(({ dataset, style }) => [dataset.message, { left: style.left, top: style.top }]),
-  );
-  diagram.replaceChildren(...children);
-  if (!isMotionAllowed()) return;
-  for (const label of findLabels()) {
-    label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], {
-      duration: 200,
-      easing: "ease-out",
-    });
-  }
 }

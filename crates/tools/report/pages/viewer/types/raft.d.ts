@@ -2,7 +2,7 @@
 
 import type { Violation } from "#json";
 import type { RaftNarrator } from "#viewer/raft_sentences.mjs";
-import type { Box, MenuAction } from "#viewer/types/dom.d.ts";
+import type { MenuAction } from "#viewer/types/dom.d.ts";
 import type { Fault, Message, NodeState, NodeStates, Run } from "#viewer/types/model.d.ts";
 
 export type RpcPurpose = "vote request" | "vote reply" | "append request" | "append reply";
@@ -93,12 +93,6 @@ export interface RaftPosition {
   step?: number;
 }
 
-/** A node, or a link as `"from to"`. */
-export interface RaftSelection {
-  node?: number;
-  link?: string;
-}
-
 /** A node, a message or, without either, the cluster. */
 export interface RaftTarget {
   state?: NodeState;
@@ -112,22 +106,6 @@ export interface RaftViewOptions {
   getActions?(target: RaftTarget, run: Run, step: Step): MenuAction[];
   onExtend?(): Promise<boolean>;
   buttons?: HTMLElement[];
-}
-
-export interface Card extends Box {
-  scale: number;
-}
-
-/** The arrow and label of the messages on one link. */
-export interface Route {
-  link: string;
-  rpc: Rpc;
-  text: string;
-  status: string;
-  from: Card;
-  to: Card;
-  /** The label, once it has been placed. */
-  box?: Box;
 }
 
 export interface LogCell {
