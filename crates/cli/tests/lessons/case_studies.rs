@@ -25,7 +25,7 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     assert!(
         evidence
             .out
-            .ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
+            .ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause A\n")
     );
 
     // Naming a cause grades it, and leads to the question about the fix.
@@ -103,7 +103,7 @@ fn invalid_arguments_report_allowed_values() {
     assert_rejected(exit::USAGE, "dns-is-slow --ask 9", "allowed: 1 to 6");
     assert_rejected(exit::USAGE, "dns-is-slow --ask x", "invalid digit");
 
-    assert_rejected(exit::USAGE, "dns-is-slow --cause z", "allowed: a, b, c");
+    assert_rejected(exit::USAGE, "dns-is-slow --cause z", "allowed: A, B, C");
     assert_rejected(
         exit::USAGE,
         "dns-is-slow --cause a",

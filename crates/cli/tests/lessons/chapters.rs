@@ -107,7 +107,7 @@ fn case_transcripts_are_current() {
         let inquiries: Vec<String> = cause.decided_by.iter().map(usize::to_string).collect();
         let inquiries = inquiries.join(",");
         let command = format!(
-            "lesson {} --seed {SEED} --ask {inquiries} --cause {letter} --fix a",
+            "lesson {} --seed {SEED} --ask {inquiries} --cause {letter} --fix A",
             case.name
         );
         check_transcript("cases.md", &[command], &dir);

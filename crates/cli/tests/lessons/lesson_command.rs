@@ -81,7 +81,7 @@ fn invalid_arguments_report_allowed_values() {
             exit::USAGE,
             "expected 3 answers, found 1",
         ),
-        ("lesson retry-storm --answer 1,z,a", exit::USAGE, "allowed: a, b, c, d"),
+        ("lesson retry-storm --answer 1,z,a", exit::USAGE, "allowed: A, B, C, D"),
         (
             "lesson retry-storm --answer 150,a,a",
             exit::USAGE,
@@ -101,7 +101,7 @@ fn invalid_arguments_report_allowed_values() {
         (
             "lesson retry-storm --ask 1",
             exit::USAGE,
-            "`retry-storm` is a lesson and does not accept --ask; answer with --answer 50,a,a",
+            "`retry-storm` is a lesson and does not accept --ask; answer with --answer 50,A,A",
         ),
         ("lesson", exit::USAGE, "Usage"),
     ] {

@@ -5,6 +5,7 @@ use crate::test_dir::{TestDir, assert_contains};
 use schism_lessons::lessons::find_lesson;
 use schism_lessons::lessons::lesson_text::student_seed;
 use schism_lessons::lessons::question::{Question, find_choice_letter};
+use schism_lessons::report::student_submission::Submission;
 
 /// The kind of choice with which a student answers every multiple-choice question.
 #[derive(Clone, Copy, PartialEq)]
@@ -45,7 +46,7 @@ fn answering_prints_only_the_results() {
         .filter_map(|line| line.strip_prefix("   ")?.split_once(") "))
         .map(|(letter, _)| letter)
         .collect();
-    assert!(letters.starts_with("abc"), "{output}");
+    assert!(letters.starts_with("ABC"), "{output}");
 }
 
 /// Edits the submissions in `class`, and adds further files. The comments name the expected states.
@@ -71,6 +72,23 @@ fn tamper_with_submissions(dir: &TestDir) {
     dir.write(&file("mal"), &read("ada"));
     // `unreadable`.
     dir.write("class/notes.json", "{}");
+}
+
+#[test]
+fn submission_with_lower_case_letters_is_graded() {
+    let dir = TestDir::new();
+    let answers = student_answers("pool-exhaustion", "ada", "44", Choices::Correct);
+    let submit = format!("lesson pool-exhaustion --student ada --out class --answer {answers}");
+    dir.run_expecting(exit::OK, &submit);
+
+    let file = "class/ada-pool-exhaustion.json";
+    let mut submission: Submission = serde_json::from_slice(&std::fs::read(dir.path(file)).unwrap()).unwrap();
+    submission.answer[1].make_ascii_lowercase();
+    submission.checksum = submission.compute_checksum();
+    dir.write(file, &serde_json::to_string(&submission).unwrap());
+
+    let output = dir.run_expecting(exit::OK, "lesson grade class --csv");
+    assert_contains(&output.out, "ada,pool-exhaustion,2,2,");
 }
 
 #[test]

@@ -91,7 +91,7 @@ fn invalid_case_requests_return_error_messages() {
             json!({"case": "dns-is-slow", "requested_evidence": [1, 2, 3, 4, 5]}),
             "minutes",
         ),
-        (json!({"case": "dns-is-slow", "cause": "z"}), "allowed: a, b, c"),
+        (json!({"case": "dns-is-slow", "cause": "z"}), "allowed: A, B, C"),
         (json!({"case": "dns-is-slow", "cause": "a"}), "request evidence before"),
         (json!({"case": "dns-is-slow", "fix": "a"}), "choose a cause"),
     ] {

@@ -18,7 +18,7 @@ fn invalid_answers_report_allowed_values() {
         ("1", "found 1"),
         ("x,a", "not a number"),
         ("nan,a", "not a number"),
-        ("1,z", "allowed: a, b"),
+        ("1,z", "allowed: A, B"),
         ("150,a", "`150` is out of range allowed: 0 to 100"),
         ("100.1 %,a", "allowed: 0 to 100"),
         ("-1,a", "allowed: 0 to 100"),
@@ -35,15 +35,15 @@ fn invalid_answers_report_allowed_values() {
 fn valid_answers_are_normalized() {
     // The lesson asks for a percentage and then for a choice.
     let lesson = lesson();
-    assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
-    assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
+    assert_eq!(lesson.parse_answers(" 12.50% , b").unwrap(), ["12.5", "B"]);
+    assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "A"]);
     assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
 }
 
 #[test]
 fn time_answer_has_only_a_lower_bound() {
     let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
-    assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
+    assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "A"]);
     assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
 }
 
@@ -118,7 +118,7 @@ fn choices_with_values_are_graded_by_the_run() {
     let (claim, variant) = question.measurement().unwrap();
     let grades = |measured: &[Measurement]| {
         let claims = check_predictions(&file.model.predict(), variant, measured);
-        ["a", "b", "c"].map(|letter| grade_answers(&file.lesson, &[letter.into()], &claims)[0].is_correct)
+        ["A", "B", "C"].map(|letter| grade_answers(&file.lesson, &[letter.into()], &claims)[0].is_correct)
     };
 
     let claim = claim.to_owned().leak();

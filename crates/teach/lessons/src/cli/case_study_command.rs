@@ -85,13 +85,13 @@ fn print_view(view: &CaseStudyView<'_>, terminal: &mut Terminal) {
 /// Returns a label for the next step and example arguments for it.
 fn next_step(mut steps: CaseStudySteps) -> (&'static str, CaseStudySteps) {
     if steps.cause.is_some() {
-        steps.fix = Some("a".into());
+        steps.fix = Some("A".into());
         ("Choose a fix", steps)
     } else if steps.requested_evidence.is_empty() {
         steps.requested_evidence = vec![1, 2];
         ("Request evidence", steps)
     } else {
-        steps.cause = Some("a".into());
+        steps.cause = Some("A".into());
         ("Choose a cause", steps)
     }
 }

@@ -308,8 +308,10 @@ fn verify(submission: &Submission, lessons: &BTreeMap<String, LessonFile>) -> Re
     }
 
     let lesson_file = lesson_file.with_shuffled_choices(submission.seed);
-    let parsed_answers = lesson_file.lesson.parse_answers(&submission.answer.join(","));
-    if parsed_answers.as_ref() != Ok(&submission.answer) {
+    // Earlier versions wrote the letters in lower case.
+    let answers: Vec<String> = submission.answer.iter().map(|answer| answer.to_uppercase()).collect();
+    let parsed_answers = lesson_file.lesson.parse_answers(&answers.join(","));
+    if parsed_answers.as_ref() != Ok(&answers) {
         return Ok(Err(Rejection::InvalidAnswers));
     }
 
@@ -319,7 +321,7 @@ fn verify(submission: &Submission, lessons: &BTreeMap<String, LessonFile>) -> Re
         return Ok(Err(Rejection::WrongDigest { expected: digest }));
     }
 
-    let grades = grade_answers(&lesson_file.lesson, &submission.answer, &comparison.claims);
+    let grades = grade_answers(&lesson_file.lesson, &answers, &comparison.claims);
     Ok(Ok(grades))
 }
 

@@ -233,7 +233,7 @@ impl LessonText {
 
     /// Returns an example of well-formed answers.
     pub fn example_answers(&self) -> String {
-        let example = |question: &Question| if question.choices.is_empty() { "50" } else { "a" };
+        let example = |question: &Question| if question.choices.is_empty() { "50" } else { "A" };
         self.questions.iter().map(example).collect::<Vec<_>>().join(",")
     }
 }

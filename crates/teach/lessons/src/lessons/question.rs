@@ -205,14 +205,13 @@ impl Question {
     /// Returns an error if the text is not the letter of a choice or, for a numeric question, not a number in range.
     /// Every quantity must be at least 0, and a percentage at most 100.
     pub fn parse_answer(&self, text: &str) -> Result<String, ValidationError> {
-        let text = text.trim().to_lowercase();
         if self.choices.is_empty() {
-            let number = self.parse_number(&text)?;
+            let number = self.parse_number(&text.trim().to_lowercase())?;
             return Ok(number.to_string());
         }
 
-        parse_choice(&text, self.choices.len())?;
-        Ok(text)
+        let index = parse_choice(text, self.choices.len())?;
+        Ok(choice_letter(index).to_string())
     }
 
     /// Parses the answer to a numeric question, with or without its unit.
@@ -252,7 +251,7 @@ impl Question {
             None => choice.correct,
         };
 
-        let lettered_choices = || ('a'..).map(String::from).zip(&self.choices);
+        let lettered_choices = || ('A'..).map(String::from).zip(&self.choices);
         let chosen = lettered_choices()
             .find(|(letter, _)| letter == answer)
             .map(|(_, choice)| choice);
@@ -301,12 +300,12 @@ impl Question {
     }
 }
 
-/// Parses a choice letter and returns its zero-based index. `choices` is the number of choices.
+/// Parses a choice letter of either case, and returns its zero-based index. `choices` is the number of choices.
 ///
 /// # Errors
 /// Returns an error if `text` is not the letter of a choice.
 pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, ValidationError> {
-    let text = text.trim().to_lowercase();
+    let text = text.trim();
     let letters: Vec<String> = (0..choices).map(|index| choice_letter(index).to_string()).collect();
     let invalid = || {
         ValidationError::new(
@@ -314,7 +313,8 @@ pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, Validati
             format!("allowed: {}", letters.join(", ")),
         )
     };
-    letters.iter().position(|letter| *letter == text).ok_or_else(invalid)
+    let index = letters.iter().position(|letter| letter.eq_ignore_ascii_case(text));
+    index.ok_or_else(invalid)
 }
 
 /// Returns the letter of the first choice that matches `predicate`.
@@ -334,7 +334,7 @@ pub fn find_choice_letter<T>(choices: &[T], predicate: impl Fn(&T) -> bool) -> S
 /// # Panics
 /// Panics if `index` is 26 or more.
 pub fn choice_letter(index: usize) -> char {
-    ('a'..='z').nth(index).expect("a question has at most 26 choices")
+    ('A'..='Z').nth(index).expect("a question has at most 26 choices")
 }
 
 #[cfg(test)]
@@ -378,7 +378,7 @@ mod tests {
     #[test]
     fn choice_letter_is_parsed_to_an_index() {
         let choice_count = 2;
-        assert_eq!(parse_choice(" B", choice_count), Ok(1));
-        assert!(parse_choice("c", choice_count).unwrap_err().help.contains("a, b"));
+        assert_eq!(parse_choice(" b", choice_count), Ok(1));
+        assert!(parse_choice("c", choice_count).unwrap_err().help.contains("A, B"));
     }
 }

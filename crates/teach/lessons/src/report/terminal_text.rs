@@ -179,7 +179,7 @@ pub(super) fn format_grade(chosen: &str, grade: Grade, solution: &str, style: Te
 
 /// Formats `choices` as a lettered list.
 pub(super) fn format_choices(choices: &[impl AsRef<str>]) -> String {
-    ('a'..)
+    ('A'..)
         .zip(choices)
         .map(|(letter, text)| format_choice(letter, text.as_ref()))
         .collect()
