@@ -9,10 +9,12 @@ use super::terminal_text::{format_details, split_paragraphs};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_playground::charts;
 use schism_report::html::viewer_data::to_compressed_json;
-use schism_report::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
+use schism_report::html_page::{
+    SCRIPT_MODULES, THEME_CSS, WATERFALL_CSS, content_security_policy, embed_modules, escape_html,
+};
 
 const HTML: &str = include_str!("lesson_report.html");
-const CSS: [&str; 3] = [include_str!("lesson_report.css"), WATERFALL_CSS, charts::CSS];
+const CSS: [&str; 4] = [THEME_CSS, include_str!("lesson_report.css"), WATERFALL_CSS, charts::CSS];
 /// The HTML viewer's modules that this page reuses.
 const VIEWER_MODULES: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
 /// This page's own modules, as (file name, source) pairs.
@@ -46,7 +48,8 @@ pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantCompar
 
 fn render_scripts() -> String {
     let shared = SCRIPT_MODULES
-        .into_iter()
+        .iter()
+        .copied()
         .filter(|(name, _)| VIEWER_MODULES.contains(name))
         .map(|(name, source)| (format!("#viewer/{name}"), source));
     let own = PAGE_MODULES.map(|(name, source)| (format!("#report/{name}"), source));

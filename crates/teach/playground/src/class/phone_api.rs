@@ -41,8 +41,9 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The name, contents and media type of each file that the page loads.
-const FILES: [(&str, &str, &str); 6] = [
+const FILES: [(&str, &str, &str); 7] = [
     ("connection.mjs", CONNECTION_MODULE, "text/javascript"),
+    ("theme.css", schism_report::html_page::THEME_CSS, "text/css"),
     ("phone.css", include_str!("../../page/class/phone.css"), "text/css"),
     (
         "phone.mjs",

@@ -45,6 +45,8 @@ pub(super) const STATIC_FILES: &[(&str, &str, &str)] = &[
     page_file!("run_config.mjs", JAVASCRIPT),
     page_file!("share_link.mjs", JAVASCRIPT),
     page_file!("story_moments.mjs", JAVASCRIPT),
+    ("/page/theme.css", html_page::THEME_CSS, CSS),
+    ("/page/player.css", html_page::PLAYER_CSS, CSS),
     ("/page/cluster.css", html_page::CLUSTER_CSS, CSS),
     ("/page/waterfall.css", html_page::WATERFALL_CSS, CSS),
     ("/page/raft.css", html_page::RAFT_CSS, CSS),

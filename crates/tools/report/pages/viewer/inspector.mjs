@@ -2,8 +2,8 @@
 import { lowerBound } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { formatEvent, formatOperation, formatSeconds } from "#viewer/format.mjs";
+import { TERM_INK, termColour } from "#viewer/theme.mjs";
 
-/** @import { TimelineTheme } from "#viewer/timeline.mjs" */
 /** @import { NodeState, Operation, Run } from "#viewer/types/model.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
@@ -17,13 +17,12 @@ const EVENTS_SHOWN = 9;
  * @param {HTMLElement} panel
  * @param {Run} run
  * @param {View} view
- * @param {TimelineTheme} colours
  */
-export function renderInspector(panel, run, view, colours) {
+export function renderInspector(panel, run, view) {
   const states = [...run.replay.at(view.t).values()];
   const parts = [
     nodesTable(run, states, view),
-    logsTable(run, states, view, colours, Math.max(4, Math.floor((panel.clientWidth - 40) / ENTRY_WIDTH))),
+    logsTable(run, states, view, Math.max(4, Math.floor((panel.clientWidth - 40) / ENTRY_WIDTH))),
     storesTable(run, states),
     eventsList(run, view),
   ];
@@ -187,10 +186,9 @@ export function chooseLogIndexes(ends, count) {
  * @param {Run} run
  * @param {NodeState[]} states
  * @param {View} view
- * @param {TimelineTheme} colours
  * @param {number} maxEntries
  */
-function logsTable(run, states, view, colours, maxEntries) {
+function logsTable(run, states, view, maxEntries) {
   // One entry's width is reserved for the last column, and one for the gaps.
   const indexes = chooseLogIndexes(
     states.map(({ log }) => log.length - 1),
@@ -207,7 +205,7 @@ function logsTable(run, states, view, colours, maxEntries) {
       "tr",
       { class: view.node === state.node ? "chosen" : null },
       buildElement("th", { scope: "row" }, run.name(state.node)),
-      columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index, colours))),
+      columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index))),
       buildElement("td", {}, uncommitted(state)),
     ),
   );
@@ -224,9 +222,8 @@ function logsTable(run, states, view, colours, maxEntries) {
  * @param {Run} run
  * @param {NodeState} state
  * @param {number} index
- * @param {TimelineTheme} colours
  */
-function entryCell(run, state, index, colours) {
+function entryCell(run, state, index) {
   const entry = state.log[index];
   if (index <= state.purged && state.purged > 0) return buildElement("td", { class: "faint" }, "(…)");
   if (!entry) return buildElement("td", { class: "faint" }, "");
@@ -240,7 +237,7 @@ function entryCell(run, state, index, colours) {
   const title = `entry ${index}, term ${entry.term} of n${entry.leader}: ${operation ? `#${operation.id} ${formatOperation(operation)}` : text}`;
   return buildElement(
     "td",
-    { class: classes, title, style: `--term: ${colours.terms[entry.term % colours.terms.length]}` },
+    { class: classes, title, style: `--term: ${termColour(entry.term)}; --term-ink: ${TERM_INK}` },
     buildElement("b", {}, `T${entry.term}${state.applied !== null && index <= state.applied ? " •" : ""}`),
     buildElement("span", {}, text),
   );
