@@ -103,14 +103,14 @@ for (const screen of Object.keys(SCREENS)) {
   testWithEngine("wasm", `the first screen and a fork are readable on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen);
     await page.waitForSelector("#crash-leader:enabled");
-    const parts = page.locator(".headline, .cluster > *, .player > :visible");
+    const parts = page.locator("#first > nav, .headline, .cluster > *, .player > :visible");
     await saveScreenshot(page, "first-screen");
     await assertShareScreen(page, parts);
     for (const ms of [4000, 4500, 7000, 8800, 12_000, 13_480, 18_000, 2500]) {
       await assertDiagramsAreReadable(page, [ms]);
       await assertShareScreen(page, parts);
     }
-    assert.equal(/press W or E/.test(await page.locator(".vote").textContent()), screen === "projector");
+    assert.match(await page.textContent(".invitation"), screen === "phone" ? /^Tap a server/ : /^Click a server/);
     await page.click("#crash-leader");
     await page.getByRole("button", { name: "Pause" }).waitFor();
     await assertDiagramsAreReadable(page, [5000, 6000, 9600, 18_000, 3900]);
@@ -127,12 +127,12 @@ for (const screen of Object.keys(SCREENS)) {
     `Explore Raft shows the logs, the nodes and their actions on a ${screen}`,
     async (engine, t) => {
       const page = await open(t, engine, screen, "#raft");
-      await page.click(".raft-forward");
-      await page.click('[data-key="node 3"]');
+      await page.click("#raft-step");
+      await page.getByRole("button", { name: "Raft view: node n3" }).click();
       await saveScreenshot(page, "explore");
       await assertShareScreen(
         page,
-        page.locator(".raft-sentence, .raft-logs, .raft-node, .raft-rpc, .raft-controls"),
+        page.locator(".raft-sentence, .raft-logs, .raft-cluster button, .raft-controls"),
         page.locator(".raft-panel button"),
       );
     },
@@ -143,8 +143,8 @@ for (const screen of Object.keys(SCREENS)) {
     const firstQuestion = 8;
     for (let step = 1; step <= firstQuestion; step++) {
       await saveScreenshot(page, `intro-${step}`);
-      await assertShareScreen(page, page.locator(".step, .go"), page.locator(".pictures svg"));
-      await page.getByRole("button", { name: "Continue" }).click();
+      await assertShareScreen(page, page.locator(".step, .player"), page.locator(".pictures svg"));
+      await page.getByRole("button", { name: "Next" }).click();
     }
   });
 }
@@ -163,7 +163,7 @@ test("every lesson opens with a short step beside its picture or evidence on a p
     await picture.waitFor();
 
     await saveScreenshot(page, hash.replace("#lesson=", "lesson-"));
-    await assertShareScreen(page, page.locator(".step, .go"), picture);
+    await assertShareScreen(page, page.locator(".step, .player"), picture);
     const text = await page.locator(".step").innerText();
     assert.ok(text.split(/\s+/).length <= 60, text);
   }

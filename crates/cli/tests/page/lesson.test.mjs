@@ -24,7 +24,7 @@ after(() => fs.rmSync(scratch, { recursive: true }));
 
 const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, ...options });
 /** Valid answers to two lessons. */
-const GUESSES = { "retry-storm": ["50", /^a\)/, /^a\)/], "latency-not-bandwidth": ["50", /^a\)/] };
+const GUESSES = { "retry-storm": ["50", /^A\)/, /^A\)/], "latency-not-bandwidth": ["50", /^A\)/] };
 
 test("lesson and case parameters round-trip through the URL fragment", () => {
   assert.ok(isLessonHash("#lessons"));
@@ -135,10 +135,7 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
     }
     assert.fail(`the keyboard does not reach ${prefix}`);
   };
-  // The first button is that of the student ID.
-  await tabTo("BUTTON submit");
-  await tabTo("BUTTON submit");
-  await skipIntroduction(page, () => page.keyboard.press("Enter"));
+  await skipIntroduction(page, () => page.keyboard.press("ArrowRight"));
   await tabTo("INPUT range");
   await page.keyboard.press("Home");
   assert.equal(await page.getByRole("spinbutton").inputValue(), "0");
@@ -148,15 +145,13 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
     ["question-1", "A retry budget"],
     ["question-2", "After random delays"],
   ]) {
-    await tabTo("BUTTON submit");
-    await page.keyboard.press("Enter");
+    await page.keyboard.press("PageDown");
     await tabTo(`INPUT radio ${question}`);
     for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) {
       await page.keyboard.press("ArrowDown");
     }
     await page.keyboard.press("Space");
   }
-  await tabTo("BUTTON submit");
   await page.keyboard.press("Enter");
   await readResults(page);
   assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the results receive the focus");
@@ -201,17 +196,17 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   assert.equal(await page.locator("#cause .note").textContent(), "Choose one first.");
   await page.getByLabel(/One kind of call has become slow/).check();
   await after("cause", () => page.click("#cause button"));
-  assert.match(await page.locator("#cause").innerText(), /You chose [abc]: correct/);
+  assert.match(await page.locator("#cause").innerText(), /You chose [ABC]: correct/);
   await page.getByLabel(/Enlarge the pool/).check();
   await after("fix", () => page.click("#fix button"));
   assert.match(
     await page.locator("#fix").innerText(),
-    /You chose [a-d]: incorrect\. The answer is [a-d]\..*Not good enough/s,
+    /You chose [A-D]: incorrect\. The answer is [A-D]\..*Not good enough/s,
   );
   await page.goBack();
   await page.locator("form#fix").waitFor();
   const link = page.url();
-  assert.match(link, /#case=service-is-slow&asked=2,6,1&cause=[abc]$/);
+  assert.match(link, /#case=service-is-slow&asked=2,6,1&cause=[ABC]$/);
   await page.reload();
   await page.locator("form#fix").waitFor({ timeout: 60_000 });
   await page.getByLabel(/separate connections/).check();
@@ -290,7 +285,7 @@ test("radio buttons are aligned with their labels, and an approximate answer is 
     offsets.every((offset) => Math.abs(offset) <= 2),
     `${offsets}`,
   );
-  await answerQuestions(page, [/^a\)/]);
+  await answerQuestions(page, [/^A\)/]);
   await readResults(page);
   assert.match(
     await page.locator("#outcome").innerText(),

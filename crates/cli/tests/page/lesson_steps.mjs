@@ -1,7 +1,7 @@
 // Helpers that go through the steps of a lesson's page.
 
 /** The button that goes to the next step, or runs the lesson after the last. */
-export const NEXT_BUTTON = "form.predict button[type=submit]";
+export const NEXT_BUTTON = "form.predict #next";
 const MAX_INTRODUCTION_STEPS = 12;
 
 /** Goes to the first question by repeating `advance`. */

@@ -166,15 +166,14 @@ for (const viewport of SCREENS) {
       assert.equal(await caption(page, "raft"), "A sale needs a quorum: 3 of 5 servers.");
       assert.equal(await caption(page, "dual-primary"), "The primary sells seats. A standby keeps a copy.");
       assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
-      await page.keyboard.press("2");
-      assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
-      assert.equal(await headline(page), "West and east sell the same seats.");
+      await page.keyboard.press("b");
+      assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\.$/);
       await seek(page, 9800);
-      assert.equal(await headline(page), "The network is partitioned. Both systems have two leaders.");
+      assert.equal(await headline(page), "Which system will sell a seat twice?");
       assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
       await seek(page, 13_480);
       assert.equal(await headline(page), VERDICT);
-      assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
+      assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct.");
       assert.equal(
         await caption(page, "dual-primary"),
         "The later write wins: the servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
@@ -217,7 +216,7 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
   await page.click("#play");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
   assert.deepEqual(await headline(page), VERDICT);
-  assert.equal(await page.locator(".vote").textContent(), "You predicted: Raft. That was incorrect. ");
+  assert.equal(await page.locator(".vote").textContent(), "You predicted: Raft. That was incorrect.");
   assert.ok((await currentTime(page)) < 14_000);
   assert.deepEqual(errors, []);
   await context.close();
@@ -231,10 +230,10 @@ testWithEngine(
     const startTime = await currentTime(page);
     const story = [
       /Cem has a receipt for 14A/,
-      /The network is partitioned/,
+      /West cannot sell/,
       /Ana's purchase is on only 2 of 5 servers.*Ana has a receipt/,
       /n1 and n3 both act as primary/,
-      /Both systems have two leaders/,
+      /n1 and n5 both act as leader/,
       /Ben has a receipt.*Seat 14C is sold twice/,
       /Who has seat 14C\?/,
       /n1 and n2 have deleted Ana's purchase.*The later write wins/,
@@ -262,7 +261,7 @@ testWithEngine("native", "Next plays to a moment and stops, and a second click s
   await page.dblclick("#next");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
   assert.equal(await currentTime(page), 4000);
-  await page.click("#previous");
+  await page.click("#back");
   assert.equal(await currentTime(page), 2300);
   await context.close();
 });
@@ -348,7 +347,7 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
     assert.ok(Number(events) > 100, past);
     assert.ok(Math.abs(Number(until_s) - at) < 0.002, past);
   }
-  assert.match(await headline(page), /^(The network is partitioned\. )?n1 has crashed\.$/);
+  assert.match(await caption(page, "raft"), /n1.* has crashed/);
   assert.match(await page.locator("#faults").textContent(), /crash of n1, from [\d.]+ s/);
   await waitUntil(
     page,
@@ -389,9 +388,7 @@ testWithEngine(
     await seek(page, 3000);
     await triggerRun(page, () => page.click("#crash-leader"));
     await page.locator("#faults").getByText("crash of @leader, from 3.000 s").waitFor();
-    // The headline must match these runs, in which the leader crashes before the partition.
     await seek(page, 3500);
-    assert.equal(await headline(page), "n1 has crashed.");
     assert.match(await caption(page, "raft"), /The leader, n1 \(term 1\), has crashed\..*election/i);
     await seek(page, 18_000);
     const violated = await page
@@ -453,7 +450,7 @@ test("the run player can be used by keyboard alone", async () => {
     "Raft: Ana wants a seat",
     "play",
     "slow",
-    "previous",
+    "back",
     "next",
     "step-back",
     "step",
@@ -465,7 +462,7 @@ test("the run player can be used by keyboard alone", async () => {
   }
   await page.focus("#explore-raft");
   const at = await currentTime(page);
-  await page.keyboard.press("ArrowRight");
+  await page.keyboard.press("Shift+ArrowRight");
   assert.ok((await currentTime(page)) > at);
   await context.close();
 });

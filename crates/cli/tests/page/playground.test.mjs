@@ -239,7 +239,8 @@ test("every link and node can be reached and activated by keyboard", async () =>
   }
   for (const label of ["Link west – east", "Network: node n1", "Network: node n5"])
     assert.ok(reached.has(label), label);
-  assert.equal([...reached].filter((label) => label.startsWith("Network: link n")).length, 10);
+  // The partition hides the six links between the sites.
+  assert.equal([...reached].filter((label) => label.startsWith("Network: link n")).length, 4);
   await page.getByRole("button", { name: "Network: node n5", exact: true }).focus();
   await page.keyboard.press("Enter");
   await page.getByText(/crash of n5/).waitFor();
@@ -340,13 +341,13 @@ test("the server accepts only valid local requests and sheds excess load", async
   assert.equal((await post(json, body)).kind, "ran");
 });
 
-test("Play follows the skip link in tab order", async () => {
+test("the player follows the skip link in tab order", async () => {
   const { page, context } = await open("native");
   const reached = [];
   for (let press = 0; press < 2; press += 1) {
     await page.keyboard.press("Tab");
     reached.push(await page.evaluate(() => document.activeElement.textContent));
   }
-  assert.deepEqual(reached, ["Skip to the configuration", "Play"]);
+  assert.deepEqual(reached, ["Skip to the configuration", "Back"]);
   await context.close();
 });

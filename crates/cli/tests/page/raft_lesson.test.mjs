@@ -25,7 +25,7 @@ const LESSONS = {
 async function stepToEnd(page) {
   await page.getByRole("button", { name: "Raft view" }).click();
   return page.locator(".raft").evaluate((view) => {
-    const next = view.querySelector(".raft-forward");
+    const next = view.querySelector("#raft-step");
     const texts = [];
     while (!next.disabled) {
       next.click();
@@ -44,10 +44,12 @@ for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
     const { page, context } = await fixture.visit("native", { hash: `#lesson=${name}` });
     const [response] = await Promise.all([page.waitForResponse(/ask$/), page.reload()]);
     const { presentation } = await response.json();
-    const { panels, until } = (await decodeSlides(presentation)).at(-1);
+    const slides = await decodeSlides(presentation);
+    // Each run ends with the last slide that shows it.
+    const ends = new Map(slides.flatMap(({ panels, until }) => panels.map(({ run }) => [run, until])));
 
-    assert.equal(panels.length, presentation.runs.length);
-    for (const { run } of panels) {
+    assert.equal(ends.size, presentation.runs.length);
+    for (const [run, until] of ends) {
       assert.ok(run.events.t.at(-1) <= until);
       assert.ok(run.operations.every(({ end, status }) => end <= until || status === "info"));
       assert.deepEqual(run.outcome, { system: run.system, violations: [] });
@@ -81,7 +83,7 @@ test("the Raft view shows the run of the current slide", async () => {
   await readResults(page);
 
   const buggyRun = page.locator("figcaption", { hasText: "Another implementation" });
-  while (!(await buggyRun.isVisible())) await page.getByRole("button", { name: "Continue" }).click();
+  while (!(await buggyRun.isVisible())) await page.getByRole("button", { name: "Next" }).click();
   assert.match(await stepToEnd(page), /Violation \(leader completeness\)/);
   await context.close();
 });

@@ -2,8 +2,9 @@
 // Progress is stored in the URL, and the engine reveals only the results of steps that the student has taken.
 
 import { renderRequestChart } from "#report/request_chart.mjs";
-import { createElement } from "#viewer/elements.mjs";
-import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
+import { choiceLetter } from "#slides/presentation.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { renderBullets, renderChoice, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 import { toCaseHash } from "./lesson_url.mjs";
 
 /** @import { CaseResponse, InquiryView } from "#json" */
@@ -21,9 +22,9 @@ export function renderCase(main, progress, caseData, advance) {
   document.title = `${caseData.title}: a case`;
   const left = caseData.minutes - caseData.used;
   const isOpen = caseData.cause === null;
-  const clock = createElement(
+  const clock = buildElement(
     "p",
-    { className: "clock", role: "status" },
+    { class: "clock", role: "status" },
     isOpen ? `${left} of ${caseData.minutes} minutes left.` : `${caseData.used} of ${caseData.minutes} minutes used.`,
   );
   const inquiries = caseData.inquiries.map((inquiry, at) =>
@@ -31,19 +32,19 @@ export function renderCase(main, progress, caseData, advance) {
   );
 
   main.replaceChildren(
-    createElement("h2", { textContent: caseData.title }),
-    createElement(
+    buildElement("h2", {}, caseData.title),
+    buildElement(
       "section",
-      { className: "text" },
-      ...renderParagraphs(caseData.situation),
-      createElement("p", { className: "symptom", textContent: caseData.symptom }),
+      { class: "text" },
+      renderParagraphs(caseData.situation),
+      buildElement("p", { class: "symptom" }, caseData.symptom),
     ),
-    createElement(
+    buildElement(
       "section",
       {},
-      createElement("h3", { textContent: "Evidence you can request" }),
+      buildElement("h3", {}, "Evidence you can request"),
       clock,
-      createElement("ol", { className: "inquiries" }, ...inquiries),
+      buildElement("ol", { class: "inquiries" }, inquiries),
     ),
   );
   if (caseData.requests) main.append(renderRequestSection(caseData.requests));
@@ -76,31 +77,28 @@ export function renderCase(main, progress, caseData, advance) {
   }
   if (caseData.outcome) {
     main.append(
-      createElement(
+      buildElement(
         "section",
-        { className: "moral text" },
-        createElement("h3", { textContent: "Key points" }),
-        ...renderParagraphs(caseData.outcome.takeaway),
+        { class: "moral text" },
+        buildElement("h3", {}, "Key points"),
+        renderParagraphs(caseData.outcome.takeaway),
       ),
-      createElement(
+      buildElement(
         "p",
         {},
-        createElement("a", {
-          href: toCaseHash({ case: caseData.name, seed: progress.seed }),
-          textContent: "Start again",
-        }),
+        buildElement("a", { href: toCaseHash({ case: caseData.name, seed: progress.seed }) }, "Start again"),
       ),
     );
   }
 
   main.append(
-    createElement(
+    buildElement(
       "p",
-      { className: "faint" },
+      { class: "faint" },
       "On the command line: ",
-      createElement("code", { textContent: caseData.command }),
+      buildElement("code", {}, caseData.command),
       `. Seed ${caseData.seed}, target ${caseData.target}`,
-      ...(caseData.outcome ? [", digest ", createElement("code", { textContent: caseData.outcome.digest })] : []),
+      caseData.outcome ? [", digest ", buildElement("code", {}, caseData.outcome.digest)] : [],
       ".",
     ),
   );
@@ -117,29 +115,29 @@ function renderInquiry(
   number,
   { progress, left, isOpen, step: advance },
 ) {
-  const item = createElement("li", {}, createElement("span", { textContent: question }));
+  const item = buildElement("li", {}, buildElement("span", {}, question));
   if (finding !== null) {
-    item.append(createElement("p", { className: "finds", id: `finds-${number}`, tabIndex: -1, textContent: finding }));
+    item.append(buildElement("p", { class: "finds", id: `finds-${number}`, tabindex: -1 }, finding));
     return item;
   }
 
   const cost = `${minutes} minutes`;
   if (!isOpen) return item;
-  const button = createElement("button", { type: "button", textContent: `Request: ${cost}`, disabled: minutes > left });
+  const button = buildElement("button", { type: "button", disabled: minutes > left }, `Request: ${cost}`);
   button.setAttribute("aria-label", `Request (${cost}): ${question}`);
   button.onclick = () =>
     advance({ ...progress, requested_evidence: [...progress.requested_evidence, number] }, `finds-${number}`);
   item.append(" ", button);
-  if (minutes > left) item.append(createElement("span", { className: "faint", textContent: " not enough time left" }));
+  if (minutes > left) item.append(buildElement("span", { class: "faint" }, " not enough time left"));
   return item;
 }
 
 /** @param {CaseResponse["requests"]} requests */
 function renderRequestSection({ spans, until_us }) {
-  return createElement(
+  return buildElement(
     "section",
     {},
-    createElement("h3", { textContent: "Trace one request" }),
+    buildElement("h3", {}, "Trace one request"),
     renderRequestChartHelp(),
     renderRequestChart(
       { name: "This case", description: "what each request was doing, and for how long", spans },
@@ -153,12 +151,12 @@ function renderRequestSection({ spans, until_us }) {
  * @param {string[]} causes
  */
 function renderPossibleCauses(causes) {
-  return createElement(
+  return buildElement(
     "section",
     { id: "cause" },
-    createElement("h3", { textContent: "What is the cause?" }),
+    buildElement("h3", {}, "What is the cause?"),
     renderBullets(causes),
-    createElement("p", { className: "note", textContent: "Request some evidence before you name the cause." }),
+    buildElement("p", { class: "note" }, "Request some evidence before you name the cause."),
   );
 }
 
@@ -167,51 +165,37 @@ function renderPossibleCauses(causes) {
  * @param {Decision} decision
  */
 function renderDecision({ id, title, prompt, choices, verdict, ran: result, button, decide }) {
-  const heading = createElement("h3", { textContent: title });
-  const question = prompt ? [createElement("p", { className: "text", textContent: prompt })] : [];
+  const heading = buildElement("h3", {}, title);
+  const question = prompt ? buildElement("p", { class: "text" }, prompt) : null;
   if (verdict) {
     const text = `${verdict.chosen}: ${verdict.is_correct ? "correct." : `incorrect. The answer is ${verdict.solution}.`}`;
-    const lines = choices.map((text, at) => `${CHOICE_LETTERS[at]}) ${text}`);
-    const section = createElement(
+    const lines = choices.map((text, at) => `${choiceLetter(at)}) ${text}`);
+    return buildElement(
       "section",
-      { id, tabIndex: -1 },
+      { id, tabindex: -1, "aria-label": title },
       heading,
-      ...question,
+      question,
       renderBullets(lines),
-      createElement(
+      buildElement(
         "div",
-        { className: `marked${verdict.is_correct ? " right" : ""}` },
-        createElement("p", {}, createElement("b", { textContent: `You chose ${text}` })),
-        createElement("p", { textContent: `${verdict.chosen}) ${verdict.explanation}` }),
-        ...(result ? [createElement("p", { textContent: result })] : []),
+        { class: `marked${verdict.is_correct ? " right" : ""}` },
+        buildElement("p", {}, buildElement("b", {}, `You chose ${text}`)),
+        buildElement("p", {}, `${verdict.chosen}) ${verdict.explanation}`),
+        result ? buildElement("p", {}, result) : null,
       ),
     );
-    section.setAttribute("aria-label", title);
-    return section;
   }
 
-  const inputs = choices.map((_, at) => createElement("input", { type: "radio", name: id, value: CHOICE_LETTERS[at] }));
-  const lines = choices.map((text, at) =>
-    createElement(
-      "label",
-      { className: "choice" },
-      inputs[at],
-      createElement("span", { textContent: `${CHOICE_LETTERS[at]}) ${text}` }),
-    ),
-  );
-  const errorNote = createElement("p", {
-    className: "note bad",
-    role: "alert",
-    hidden: true,
-    textContent: "Choose one first.",
-  });
-  const form = createElement(
+  const lines = choices.map((text, at) => renderChoice(id, text, at));
+  const inputs = lines.map((line) => line.querySelector("input"));
+  const errorNote = buildElement("p", { class: "note bad", role: "alert", hidden: true }, "Choose one first.");
+  const form = buildElement(
     "form",
-    { id, className: "predict", tabIndex: -1, noValidate: true },
+    { id, class: "predict", tabindex: -1, novalidate: true },
     heading,
-    ...question,
-    createElement("fieldset", {}, createElement("legend", { textContent: "Choose one" }), ...lines),
-    createElement("p", { className: "row go" }, createElement("button", { type: "submit", textContent: button })),
+    question,
+    buildElement("fieldset", {}, buildElement("legend", {}, "Choose one"), lines),
+    buildElement("p", { class: "row go" }, buildElement("button", { type: "submit" }, button)),
     errorNote,
   );
 

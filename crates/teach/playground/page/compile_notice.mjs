@@ -1,6 +1,6 @@
 // The notice that is shown while the server compiles what a request needs.
 
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 
 const ID = "compile-notice";
 
@@ -15,12 +15,12 @@ export function toggleCompileNotice(isShown) {
 }
 
 function createNotice() {
-  return createElement(
+  return buildElement(
     "p",
-    { id: ID, className: "note", role: "alert" },
-    createElement("b", { textContent: "Compiling the lessons and the other systems. " }),
+    { id: ID, class: "note", role: "alert" },
+    buildElement("b", {}, "Compiling the lessons and the other systems. "),
     "This is done once and takes several minutes. The page then continues by itself. Meanwhile, you can ",
-    createElement("a", { href: "./", target: "_blank", textContent: "run Raft and dual-primary in a new tab" }),
+    buildElement("a", { href: "./", target: "_blank" }, "run Raft and dual-primary in a new tab"),
     ".",
   );
 }

@@ -6,7 +6,7 @@ import { faultKindName, faultsOf, faultTemplates, stoppingKinds, withFault, with
 /** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { FaultCatalogueEntry } from "#json" */
 /** @import { FaultFields, ScheduledFault } from "./types/engine.d.ts" */
-/** @import { EditAction, RunConfig } from "./types/page.d.ts" */
+/** @import { ConfigEdit, EditAction, RunConfig } from "./types/page.d.ts" */
 
 const LEADER = "@leader";
 
@@ -83,15 +83,12 @@ export function availableActions(config, run, target, ms, kinds) {
 }
 
 /**
- * Returns the action that crashes whichever node is the leader at time `ms`.
+ * Returns the edit that crashes whichever node is the leader at time `ms`.
  * @param {number} ms
  * @param {FaultCatalogueEntry[]} kinds
- * @returns {EditAction}
+ * @returns {ConfigEdit}
  */
-export function crashLeaderAction(ms, kinds) {
-  const [first] = faultTemplates(kinds, "node");
-  return {
-    label: first.label,
-    edit: (now) => withFault(now, { at_ms: ms, ...first.fault(LEADER) }, stoppingKinds(kinds)),
-  };
+export function crashLeader(ms, kinds) {
+  const [crash] = faultTemplates(kinds, "node");
+  return (config) => withFault(config, { at_ms: ms, ...crash.fault(LEADER) }, stoppingKinds(kinds));
 }

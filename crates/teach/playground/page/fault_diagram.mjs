@@ -1,7 +1,7 @@
 // The picture in the configuration form. It shows the faults at one time, and its nodes and links are buttons.
 
 import { ClusterView } from "#viewer/cluster_view.mjs";
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { activeFaultsAt, faultKindName, sitesWithNodeNames } from "./run_config.mjs";
 
 /** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
@@ -21,17 +21,22 @@ function labelOf(fault) {
 export class FaultDiagram {
   /**
    * @param {HTMLElement} container
-   * @param {{ onLink(ends: string[]): void, onNode(name: string): void }} handlers The ends are two nodes or two sites.
+   * @param {{ onLink(ends: string[]): void, onNode(name: string): void, onPartition(): void }} handlers The ends are
+   * two nodes or two sites.
    */
-  constructor(container, { onLink, onNode }) {
+  constructor(container, { onLink, onNode, onPartition }) {
     /** @type {string[]} The names of the nodes, by their ID in the diagram. */
     this.names = [];
     this.onLink = onLink;
     this.view = new ClusterView({
       title: "Network",
-      onSelect: ({ node, link }) => (link ? onLink(link.map((end) => this.names[end])) : onNode(this.names[node])),
+      onSelect: ({ node, link, partition }) => {
+        if (partition) onPartition();
+        else if (link) onLink(link.map((end) => this.names[end]));
+        else onNode(this.names[node]);
+      },
     });
-    this.siteLinks = createElement("p", { className: "row" });
+    this.siteLinks = buildElement("p", { class: "row" });
     container.append(this.view.element, this.siteLinks);
   }
 
@@ -73,11 +78,7 @@ export class FaultDiagram {
   showSiteLinks(sites) {
     const pairs = sites.flatMap((site, index) => sites.slice(index + 1).map((other) => [site, other]));
     const buttons = pairs.map((ends) =>
-      createElement("button", {
-        type: "button",
-        textContent: `Link ${ends.join(" – ")}`,
-        onclick: () => this.onLink(ends),
-      }),
+      buildElement("button", { type: "button", onclick: () => this.onLink(ends) }, `Link ${ends.join(" – ")}`),
     );
 
     // A button that is replaced loses the focus.

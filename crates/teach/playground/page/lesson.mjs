@@ -3,7 +3,8 @@
 // `#case=NAME` opens a case.
 
 import { decodeSlides } from "#slides/presentation.mjs";
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { formatCount } from "#viewer/format.mjs";
 import { renderCase } from "./case.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import { throwIfRefused } from "./engine.mjs";
@@ -11,6 +12,7 @@ import { renderLessonForm } from "./lesson_form.mjs";
 import { LessonProgress } from "./lesson_progress.mjs";
 import { renderResults } from "./lesson_results.mjs";
 import { closeRaftView } from "./lesson_slides.mjs";
+import { renderParagraphs } from "./lesson_text.mjs";
 import {
   buildLessonRequest,
   isLessonHash,
@@ -20,9 +22,14 @@ import {
   toLessonHash,
 } from "./lesson_url.mjs";
 
-/** @import { CaseSummary, LessonList, LessonRequest, LessonResponse, LessonSummary } from "#json" */
+/** @import { LessonList, LessonRequest, LessonResponse } from "#json" */
 /** @import { Slide } from "#slides/types.d.ts" */
 /** @import { CaseProgress, Engine } from "./types/engine.d.ts" */
+
+const LESSONS_INTRODUCTION =
+  "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation.";
+const CASES_INTRODUCTION =
+  "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it.";
 
 /** @type {Engine} */
 let engine;
@@ -41,29 +48,20 @@ let currentHash;
  */
 export async function startLessons(lessonEngine, engineLocation) {
   engine = lessonEngine;
-  main = createElement("main", { className: "lesson", id: "lesson" });
-  const listLink = createElement("a", { href: "#lessons", textContent: "All lessons" });
-  const playgroundLink = createElement("a", { href: "#", textContent: "Playground" });
-  const header = createElement(
+  main = buildElement("main", { class: "lesson", id: "lesson" });
+  const listLink = buildElement("a", { href: "#lessons" }, "All lessons");
+  const playgroundLink = buildElement("a", { href: "#" }, "Playground");
+  const header = buildElement(
     "header",
     {},
-    createElement("h1", { textContent: "schism lessons" }),
-    createElement("nav", {}, listLink, " \u00b7 ", playgroundLink),
-    setUpCopyButton(createElement("button"), () => location.hash.replace(/&student=[^&]*/, "")),
-    createElement("p", {
-      className: "faint",
-      textContent: `Simulations run ${engineLocation}. No data is sent elsewhere.`,
-    }),
+    buildElement("h1", {}, "schism lessons"),
+    buildElement("nav", { "aria-label": "Site navigation" }, listLink, " \u00b7 ", playgroundLink),
+    setUpCopyButton(buildElement("button"), () => location.hash.replace(/&student=[^&]*/, "")),
+    buildElement("p", { class: "faint" }, `Simulations run ${engineLocation}. No data is sent elsewhere.`),
   );
-  header.querySelector("nav").setAttribute("aria-label", "Site navigation");
 
   document.body.replaceChildren(
-    createElement("a", {
-      className: "skip",
-      href: "#lesson",
-      textContent: "Skip to the lesson",
-      onclick: skipToLesson,
-    }),
+    buildElement("a", { class: "skip", href: "#lesson", onclick: skipToLesson }, "Skip to the lesson"),
     header,
     main,
   );
@@ -86,7 +84,7 @@ function skipToLesson(event) {
 /** @param {string} href */
 const loadStylesheet = (href) =>
   new Promise((loaded) => {
-    document.head.append(createElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
+    document.head.append(buildElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
   });
 
 async function render() {
@@ -98,9 +96,7 @@ async function render() {
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
   if (!main.hasAttribute("aria-busy")) {
-    main.replaceChildren(
-      createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }),
-    );
+    main.replaceChildren(buildElement("p", { class: "faint", role: "status" }, "The engine is starting \u2026"));
   }
 
   try {
@@ -121,8 +117,8 @@ async function render() {
   } catch (error) {
     if (currentHash !== hash) return;
     main.replaceChildren(
-      createElement("p", { className: "note bad", role: "alert", textContent: error.message }),
-      createElement("p", {}, createElement("a", { href: "#lessons", textContent: "All lessons" })),
+      buildElement("p", { class: "note bad", role: "alert" }, error.message),
+      buildElement("p", {}, buildElement("a", { href: "#lessons" }, "All lessons")),
     );
   }
   document.documentElement.dataset.ready = "true";
@@ -144,49 +140,25 @@ async function advanceCase(progress, focusId) {
 /** @param {LessonList} list */
 function renderLessonList({ lessons, cases }) {
   document.title = "schism lessons";
-  /** @param {LessonSummary} lesson */
-  const item = ({ name, title, questions }) =>
-    createElement(
-      "li",
-      {},
-      createElement("a", { href: toLessonHash({ lesson: name }), textContent: title }),
-      createElement("div", {
-        className: "faint",
-        textContent: `${name}, ${questions} question${questions === 1 ? "" : "s"}`,
-      }),
-    );
+  const lessonItems = lessons.map(({ name, title, questions }) =>
+    renderListItem(toLessonHash({ lesson: name }), title, `${name}, ${formatCount(questions, "question")}`),
+  );
+  const caseItems = cases.map(({ name, title, minutes }) =>
+    renderListItem(toCaseHash({ case: name }), title, `${name}, ${minutes} minutes`),
+  );
   main.replaceChildren(
-    createElement("h2", { textContent: "How systems fail, and how to predict it" }),
-    createElement(
-      "div",
-      { className: "text" },
-      createElement("p", {
-        textContent:
-          "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation.",
-      }),
-    ),
-    createElement("ol", { className: "lessons" }, ...lessons.map(item)),
-    createElement("h2", { textContent: "What would you do?" }),
-    createElement(
-      "div",
-      { className: "text" },
-      createElement("p", {
-        textContent:
-          "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it.",
-      }),
-    ),
-    createElement("ul", { className: "lessons cases" }, ...cases.map(caseItem)),
+    buildElement("h2", {}, "How systems fail, and how to predict it"),
+    buildElement("div", { class: "text" }, renderParagraphs([LESSONS_INTRODUCTION])),
+    buildElement("ol", { class: "lessons" }, lessonItems),
+    buildElement("h2", {}, "What would you do?"),
+    buildElement("div", { class: "text" }, renderParagraphs([CASES_INTRODUCTION])),
+    buildElement("ul", { class: "lessons cases" }, caseItems),
   );
 }
 
-/** @param {CaseSummary} summary */
-const caseItem = ({ name, title, minutes }) =>
-  createElement(
-    "li",
-    {},
-    createElement("a", { href: toCaseHash({ case: name }), textContent: title }),
-    createElement("div", { className: "faint", textContent: `${name}, ${minutes} minutes` }),
-  );
+/** @type {(href: string, title: string, details: string) => HTMLElement} */
+const renderListItem = (href, title, details) =>
+  buildElement("li", {}, buildElement("a", { href }, title), buildElement("div", { class: "faint" }, details));
 
 /**
  * @param {LessonRequest} params
@@ -212,8 +184,8 @@ function renderLesson(params, lesson, slides) {
     },
   });
 
-  const heading = createElement("h2", { textContent: lesson.title });
-  main.replaceChildren(createElement("div", { className: "lesson-head" }, heading, renderStudentForm(params)), form);
+  const heading = buildElement("h2", {}, lesson.title);
+  main.replaceChildren(buildElement("div", { class: "lesson-head" }, heading, renderStudentForm(params)), form);
   // The runs are deterministic, so the same answers give the same results and the same submission.
   if (progress.state.isAnswered) form.requestSubmit();
 }
@@ -224,7 +196,7 @@ function renderRestartButton(progress) {
     progress.reset();
     render();
   };
-  return createElement("button", { type: "button", textContent: "Start again", onclick });
+  return buildElement("button", { type: "button", onclick }, "Start again");
 }
 
 /**
@@ -232,18 +204,18 @@ function renderRestartButton(progress) {
  * @param {LessonRequest} params
  */
 function renderStudentForm(params) {
-  const field = createElement("input", {
+  const field = buildElement("input", {
     id: "student",
     value: params.student ?? "",
     autocomplete: "off",
-    spellcheck: false,
+    spellcheck: "false",
     size: 8,
   });
-  const form = createElement(
+  const form = buildElement(
     "form",
-    { className: "who", noValidate: true },
-    createElement("label", {}, params.student ? "Answering as " : "To hand in, first enter your ID ", field),
-    createElement("button", { type: "submit", textContent: "Use this ID" }),
+    { class: "who", novalidate: true },
+    buildElement("label", {}, params.student ? "Answering as " : "To hand in, first enter your ID ", field),
+    buildElement("button", { type: "submit" }, "Use this ID"),
   );
   form.onsubmit = (event) => {
     event.preventDefault();

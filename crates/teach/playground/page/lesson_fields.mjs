@@ -1,6 +1,6 @@
 // The inputs with which a student answers a lesson's questions.
-import { createElement } from "#viewer/elements.mjs";
-import { CHOICE_LETTERS } from "./lesson_text.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { renderChoice } from "./lesson_text.mjs";
 import { sliderToValue, valueToSlider } from "./lesson_url.mjs";
 
 /** @import { OpenQuestion } from "#json" */
@@ -16,32 +16,25 @@ export function createField(question, at, answer) {
 }
 
 /**
+ * @param {string} prompt
+ * @param {number} at
+ * @param {HTMLElement[]} inputs
+ */
+function renderQuestion(prompt, at, inputs) {
+  const legend = buildElement("legend", {}, `Question ${at + 1}`);
+  return buildElement("fieldset", {}, legend, buildElement("p", {}, prompt), inputs);
+}
+
+/**
  * @param {OpenQuestion} question
  * @param {number} at
  * @param {string | null} answer
  */
 function choiceField({ prompt, choices }, at, answer) {
-  const inputs = choices.map((_, number) =>
-    createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }),
-  );
-  for (const input of inputs) input.checked = input.value === answer;
-
-  const lines = choices.map((text, number) =>
-    createElement(
-      "label",
-      { className: "choice" },
-      inputs[number],
-      createElement("span", { textContent: `${CHOICE_LETTERS[number]}) ${text}` }),
-    ),
-  );
+  const lines = choices.map((text, index) => renderChoice(`question-${at}`, text, index, answer));
+  const inputs = lines.map((line) => line.querySelector("input"));
   return {
-    element: createElement(
-      "fieldset",
-      {},
-      createElement("legend", { textContent: `Question ${at + 1}` }),
-      createElement("p", { textContent: prompt }),
-      ...lines,
-    ),
+    element: renderQuestion(prompt, at, lines),
     read: () => inputs.find(({ checked }) => checked)?.value ?? null,
     focus: () => inputs[0].focus(),
   };
@@ -53,18 +46,18 @@ function choiceField({ prompt, choices }, at, answer) {
  * @param {string | null} answer
  */
 function numberField({ prompt, unit }, at, answer) {
-  const slider = createElement("input", {
+  const slider = buildElement("input", {
     type: "range",
     min: "0",
     max: "1000",
     step: unit === "%" ? "10" : "1",
     value: "500",
-    className: "untouched",
+    class: "untouched",
+    "aria-label": `Your answer to question ${at + 1}`,
+    "aria-valuetext": "no prediction yet",
   });
-  const number = createElement("input", { type: "number", min: "0", step: "any", id: `number-${at}` });
+  const number = buildElement("input", { type: "number", min: "0", step: "any", id: `number-${at}` });
   if (unit === "%") number.max = "100";
-  slider.setAttribute("aria-label", `Your answer to question ${at + 1}`);
-  slider.setAttribute("aria-valuetext", "no prediction yet");
 
   /** @param {string} value */
   const announce = (value) => {
@@ -85,19 +78,9 @@ function numberField({ prompt, unit }, at, answer) {
   number.value = answer ?? "";
   moveSlider();
 
+  const label = buildElement("label", {}, number, ` ${unit}`);
   return {
-    element: createElement(
-      "fieldset",
-      {},
-      createElement("legend", { textContent: `Question ${at + 1}` }),
-      createElement("p", { textContent: prompt }),
-      createElement(
-        "div",
-        { className: "amount" },
-        slider,
-        createElement("label", { htmlFor: number.id }, number, ` ${unit}`),
-      ),
-    ),
+    element: renderQuestion(prompt, at, [buildElement("div", { class: "amount" }, slider, label)]),
     read: () => (number.value.trim() === "" ? null : number.value.trim()),
     focus: () => number.focus(),
   };

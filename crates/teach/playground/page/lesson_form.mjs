@@ -1,9 +1,9 @@
 // A lesson before it is answered: its introduction and its questions, one step at a time, beside a picture or evidence.
 import { renderEvidenceChart } from "#report/evidence_charts.mjs";
-import { buildElement, createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { renderLessonDiagram } from "./lesson_diagram.mjs";
 import { createField } from "./lesson_fields.mjs";
-import { createPictures, renderSlideText } from "./lesson_slides.mjs";
+import { createLessonPlayer, renderSlideText } from "./lesson_slides.mjs";
 import { renderParagraphs } from "./lesson_text.mjs";
 
 /** @import { LessonResponse, NetworkDiagram } from "#json" */
@@ -30,23 +30,21 @@ export function renderLessonForm(lesson, slides, progress, grader) {
   const steps = [...introduction, ...fields.map(({ element }) => element)];
   const lastStep = steps.length - 1;
 
-  const pictures = slides.length ? createPictures(slides) : null;
-  const parts = buildCard(renderReminder(lesson, slides));
+  const player = createLessonPlayer(slides, steps.length, { back: () => move(-1), next: () => form.requestSubmit() });
+  const parts = buildCard(player.bar.element, renderReminder(lesson, slides));
   const form = buildElement(
     "form",
     { class: "predict steps", novalidate: true },
     parts.card,
-    pictures?.element ?? renderEvidence(lesson),
+    player.pictures ?? renderEvidence(lesson),
   );
 
   /** @param {number} step */
   const show = (step) => {
     progress.update({ step });
-    pictures?.show(Math.min(step, slides.length - 1));
+    player.show(step);
     parts.step.replaceChildren(steps[step]);
-    parts.counter.textContent = `${step + 1} of ${steps.length}`;
-    parts.next.textContent = step === lastStep ? "Run" : "Continue";
-    parts.back.disabled = step === 0;
+    player.bar.next.textContent = step === lastStep ? "Run" : "Next";
     parts.reminder.hidden = step < introduction.length;
     showError(parts, null);
   };
@@ -58,7 +56,6 @@ export function renderLessonForm(lesson, slides, progress, grader) {
     if (progress.state.step >= introduction.length) parts.step.focus();
   };
 
-  parts.back.onclick = () => move(-1);
   parts.stop.onclick = grader.stop;
   form.oninput = () => progress.update({ answers: fields.map((field) => field.read()) });
   form.onsubmit = (event) => {
@@ -98,20 +95,20 @@ function divideParagraph(paragraph) {
 
 /**
  * Builds the part of the form that has the current step and the buttons.
+ * @param {HTMLElement} controls
  * @param {HTMLElement} reminder
  */
-function buildCard(reminder) {
+function buildCard(controls, reminder) {
   const step = buildElement("div", { class: "step", tabindex: -1, "aria-live": "polite" });
-  const back = buildElement("button", { type: "button", class: "secondary" }, "Back");
-  const next = buildElement("button", { type: "submit" });
-  const counter = buildElement("span", { class: "faint" });
-  const inputs = buildElement("fieldset", {}, step, buildElement("p", { class: "row go" }, back, next, counter));
+  // Without a submit button, Enter does nothing in a choice.
+  const submit = buildElement("button", { type: "submit", hidden: true });
+  const inputs = buildElement("fieldset", {}, step, controls, submit);
 
   const stop = buildElement("button", { type: "button", hidden: true }, "Stop");
   const status = buildElement("span", { role: "status" });
   const error = buildElement("p", { class: "note bad", role: "alert" });
   const card = buildElement("div", {}, inputs, buildElement("div", {}, status, " ", stop), error, reminder);
-  return { card, inputs, step, back, next, counter, stop, status, error, reminder };
+  return { card, inputs, step, stop, status, error, reminder };
 }
 
 /**
@@ -187,18 +184,13 @@ function renderDiagrams(diagrams) {
   if (!diagrams.length) return [];
   /** @param {NetworkDiagram} diagram */
   const figure = (diagram) =>
-    createElement(
-      "figure",
-      {},
-      createElement("figcaption", { textContent: diagram.title }),
-      renderLessonDiagram(diagram),
-    );
+    buildElement("figure", {}, buildElement("figcaption", {}, diagram.title), renderLessonDiagram(diagram));
   return [
-    createElement(
+    buildElement(
       "section",
       {},
-      createElement("h3", { textContent: "Topology" }),
-      createElement("div", { className: "diagrams" }, ...diagrams.map(figure)),
+      buildElement("h3", {}, "Topology"),
+      buildElement("div", { class: "diagrams" }, diagrams.map(figure)),
     ),
   ];
 }

@@ -1,10 +1,10 @@
 // A lesson after it is answered: the submission, the slides, the grades and the measurements.
 import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { renderRequestChart } from "#report/request_chart.mjs";
-import { decodeSlides } from "#slides/presentation.mjs";
-import { buildElement, createElement } from "#viewer/elements.mjs";
+import { choiceLetter, decodeSlides } from "#slides/presentation.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { renderAnsweredSlides } from "./lesson_slides.mjs";
-import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
+import { renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 
 /** @import { AnswerResponse, GradedAnswer, LessonResponse, OpenQuestion } from "#json" */
 
@@ -101,21 +101,17 @@ function renderCommand({ command, seed, target, digest }) {
  * @param {AnswerResponse} review
  */
 function renderVariantRequests({ variants, until_us }) {
-  const container = createElement("div", {});
-  const menu = createElement(
+  const container = buildElement("div");
+  const menu = buildElement(
     "select",
     { id: "variant" },
-    ...variants.map(({ name }) => createElement("option", { textContent: name })),
+    variants.map(({ name }) => buildElement("option", {}, name)),
   );
   const showSelected = () => container.replaceChildren(renderRequestChart(variants[menu.selectedIndex], until_us));
   menu.onchange = showSelected;
   showSelected();
 
-  return [
-    renderRequestChartHelp(),
-    createElement("p", {}, createElement("label", {}, "Requests of ", menu)),
-    container,
-  ];
+  return [renderRequestChartHelp(), buildElement("p", {}, buildElement("label", {}, "Requests of ", menu)), container];
 }
 
 /**
@@ -125,34 +121,36 @@ function renderVariantRequests({ variants, until_us }) {
  * @param {number} at
  */
 function renderGradedQuestion({ prompt, choices, unit }, grade, reasons, at) {
-  const explanation = choices.length ? [] : [createElement("p", { textContent: grade.explanation })];
+  const explanation = choices.length ? [] : [buildElement("p", {}, grade.explanation)];
   const lines = reasons.map((reason, number) => {
-    const letter = CHOICE_LETTERS[number];
+    const letter = choiceLetter(number);
     const mark = [];
     if (letter === grade.solution) mark.push("correct");
     if (letter === grade.answer) mark.push("your choice");
     const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;
-    return createElement(
+    return buildElement(
       "p",
       {},
-      createElement("b", { textContent: label }),
+      buildElement("b", {}, label),
       `${choices[number]}. `,
-      createElement("span", { className: "faint", textContent: reason }),
+      buildElement("span", { class: "faint" }, reason),
     );
   });
   const verdict = grade.is_approximate ? "within tolerance" : grade.is_correct ? "correct" : "incorrect";
-  return createElement(
+  return buildElement(
     "div",
-    { className: `marked${grade.is_correct ? " right" : ""}` },
-    createElement(
+    { class: `marked${grade.is_correct ? " right" : ""}` },
+    buildElement(
       "p",
       {},
-      createElement("b", {
-        textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}`,
-      }),
+      buildElement(
+        "b",
+        {},
+        `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}`,
+      ),
     ),
-    createElement("p", { textContent: prompt }),
-    ...explanation,
-    ...lines,
+    buildElement("p", {}, prompt),
+    explanation,
+    lines,
   );
 }

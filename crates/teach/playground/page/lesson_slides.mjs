@@ -1,8 +1,9 @@
 // A lesson's slides as pictures and HTML text, which a phone can show at a readable size, unlike a 16:9 frame.
 import { SlidePlayer } from "#slides/player.mjs";
-import { frameAt } from "#viewer/cluster_picture.mjs";
+import { diagramOf } from "#slides/presentation.mjs";
 import { ClusterView } from "#viewer/cluster_view.mjs";
 import { buildElement } from "#viewer/elements.mjs";
+import { PlayerBar } from "#viewer/player_bar.mjs";
 import { hasRaftState } from "#viewer/raft_steps.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
 
@@ -12,10 +13,36 @@ import { RaftView } from "#viewer/raft_view.mjs";
 let raftView;
 
 /**
+ * Creates the controls of a lesson with `count` steps. `show(index)` updates them and the pictures, if there are any.
+ * @param {Slide[]} slides The first steps. Later steps keep the picture of the last slide.
+ * @param {number} count
+ * @param {{ back: () => void, next: () => void }} commands
+ */
+export function createLessonPlayer(slides, count, commands) {
+  const pictures = slides.length ? createPictures(slides) : null;
+  const counter = buildElement("span", { class: "faint" });
+  const bar = new PlayerBar(buildElement("div", {}, counter), {
+    ...commands,
+    toggle: () => pictures.player.toggle(),
+    keys: { " ": () => bar.next.click() },
+  });
+  bar.play.hidden = !pictures;
+  pictures?.player.addEventListener("toggle", () => bar.showPlaying(pictures.player.isPlaying));
+
+  /** @param {number} index */
+  const show = (index) => {
+    pictures?.show(Math.min(index, slides.length - 1));
+    counter.textContent = `${index + 1} of ${count}`;
+    bar.back.disabled = index === 0;
+  };
+  return { bar, pictures: pictures?.element, show };
+}
+
+/**
  * Creates the pictures of `slides`. `show(index)` plays a slide if it is the next one, and otherwise shows its end.
  * @param {Slide[]} slides
  */
-export function createPictures(slides) {
+function createPictures(slides) {
   const element = buildElement("div", {
     class: "stage pictures",
     role: "region",
@@ -39,14 +66,12 @@ export function createPictures(slides) {
 
   player.addEventListener("frame", () => {
     const { slide } = player.step;
-    const { t, speed } = player.playhead ?? { t: slide.until, speed: 0 };
+    const playhead = player.playhead ?? { t: slide.until, speed: 0 };
     for (const { panel, view, figure } of panels) {
       figure.hidden = !slide.panels.includes(panel);
       if (figure.hidden) continue;
 
-      const { diagram } = frameAt(panel.run, t, { speed });
-      // The sites that are unavailable can be the answer to a question.
-      for (const site of diagram.sites) site.isUnavailable = false;
+      const diagram = diagramOf(slide, panel.run, playhead);
       figure.style.setProperty("--log-columns", String(diagram.logColumns ?? 0));
       view.show(diagram);
     }
@@ -58,7 +83,7 @@ export function createPictures(slides) {
     player.stopAt(isNext ? player.position : index);
     if (isNext) player.next();
   };
-  return { element, show };
+  return { element, player, show };
 }
 
 /**
@@ -87,28 +112,23 @@ export function renderAnsweredSlides(slides) {
   );
   const raftPanel = () => slides[index].panels.find(({ run }) => hasRaftState(run));
 
-  const pictures = createPictures(slides);
+  const player = createLessonPlayer(slides, slides.length, { back: () => move(-1), next: () => move(1) });
   const text = buildElement("div", { class: "step", "aria-live": "polite" });
-  const counter = buildElement("span", { class: "faint" });
-  const back = buildElement("button", { type: "button", class: "secondary", onclick: () => move(-1) }, "Back");
-  const next = buildElement("button", { type: "button", onclick: () => move(1) }, "Continue");
   const inspect = buildElement("button", { type: "button", id: "inspect" }, "Step through it in the Raft view");
   inspect.onclick = () => openRaftView(raftPanel(), slides[index].from);
 
   /** @param {number} distance */
   const move = (distance) => {
     index += distance;
-    pictures.show(index);
+    player.show(index);
     text.replaceChildren(renderSlideText(slides[index]));
-    counter.textContent = `${index + 1} of ${slides.length}`;
-    back.disabled = index === 0;
-    next.disabled = index === slides.length - 1;
+    player.bar.next.disabled = index === slides.length - 1;
     inspect.hidden = !raftPanel();
   };
   move(0);
 
-  const card = buildElement("div", {}, text, buildElement("p", { class: "row go" }, back, next, counter), inspect);
-  return buildElement("section", { class: "steps", "aria-label": "What happens" }, card, pictures.element);
+  const card = buildElement("div", {}, text, player.bar.element, inspect);
+  return buildElement("section", { class: "steps", "aria-label": "What happens" }, card, player.pictures);
 }
 
 /**

@@ -1,26 +1,41 @@
 // Text elements shared by the lesson and case pages.
-import { createElement } from "#viewer/elements.mjs";
+import { choiceLetter } from "#slides/presentation.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 
-/** The letters that label multiple-choice options. */
-export const CHOICE_LETTERS = "abcdefghijklmnopqrstuvwxyz";
+/**
+ * Renders a choice as a radio button of the group `name`, with its letter as its value.
+ * @param {string} name
+ * @param {string} text
+ * @param {number} index
+ * @param {string | null} [answer] The letter that is selected.
+ */
+export function renderChoice(name, text, index, answer = null) {
+  const value = choiceLetter(index);
+  const input = buildElement("input", { type: "radio", name, value, checked: value === answer });
+  return buildElement("label", { class: "choice" }, input, buildElement("span", {}, `${value}) ${text}`));
+}
 
 /**
  * Renders each text as a paragraph.
  * @param {string[]} texts
  */
-export const renderParagraphs = (texts) => texts.map((text) => createElement("p", { textContent: text }));
+export const renderParagraphs = (texts) => texts.map((text) => buildElement("p", {}, text));
 
 /**
  * Renders texts as a bulleted list.
  * @param {string[]} texts
  */
 export const renderBullets = (texts) =>
-  createElement("ul", { className: "plain" }, ...texts.map((text) => createElement("li", { textContent: text })));
+  buildElement(
+    "ul",
+    { class: "plain" },
+    texts.map((text) => buildElement("li", {}, text)),
+  );
 
 /** Renders the explanation shown above a request chart. */
 export const renderRequestChartHelp = () =>
-  createElement("p", {
-    className: "faint",
-    textContent:
-      "Each dot is a request: the x axis shows when it was issued, and the y axis its latency. The bars below count requests, with unserved ones in red. Click a dot for details.",
-  });
+  buildElement(
+    "p",
+    { class: "faint" },
+    "Each dot is a request: the x axis shows when it was issued, and the y axis its latency. The bars below count requests, with unserved ones in red. Click a dot for details.",
+  );

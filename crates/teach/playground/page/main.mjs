@@ -1,14 +1,18 @@
 // Entry point of the playground: connects the run player, the configuration form, its fault diagram and the results.
 
-import { createElement } from "#viewer/elements.mjs";
+import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { formatCount } from "#viewer/format.mjs";
+import { isMotionAllowed } from "#viewer/playback.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
 import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { toggleCompileNotice } from "./compile_notice.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import * as engines from "./engine.mjs";
-import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
+import { availableActions, crashLeader } from "./fault_actions.mjs";
 import { FaultDiagram } from "./fault_diagram.mjs";
 import { startLessons } from "./lesson.mjs";
+import { renderParagraphs } from "./lesson_text.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import {
@@ -29,12 +33,12 @@ import {
   toEngineConfig,
   withExecutedFaults,
   withFault,
+  withHealedPartition,
   withLaterEnd,
   withoutFault,
-  withPurchase,
   withSite,
 } from "./run_config.mjs";
-import { commonEventPrefix, createRunPlayer, decodeRuns, isMotionAllowed } from "./run_player.mjs";
+import { commonEventPrefix, decodeRuns, RunPlayer } from "./run_player.mjs";
 import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
@@ -42,7 +46,7 @@ import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 /** @import { CatalogueResponse, RunResponse } from "#json" */
 /** @import { FaultFields } from "./types/engine.d.ts" */
 /** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
-/** @import { RecordedRun, RunPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
+/** @import { RecordedRun, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
 
 const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
 
@@ -77,6 +81,16 @@ let faultDiagram;
 /** @returns {null} */
 const ignoreError = () => null;
 
+/**
+ * Returns the contents of a JSON file of the static site, or null if the build did not write it.
+ * @param {string} name
+ */
+const fetchSiteFile = (name) =>
+  fetch(name)
+    .then((response) => response.json())
+    .catch(ignoreError);
+
+const enteredSeed = () => byId("seed").value.trim() || "0";
 const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
 const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
 
@@ -105,12 +119,6 @@ function applyEdit(edit) {
   renderForm();
 }
 
-/**
- * @param {number} number
- * @param {string} noun
- */
-const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
-
 function renderForm() {
   const { plan } = config;
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
@@ -118,12 +126,7 @@ function renderForm() {
   const description = isEdited(config) ? "" : plan.description;
   byId("title").textContent =
     `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
-  byId("description-text").replaceChildren(
-    ...description
-      .trim()
-      .split(/\n\s*\n/)
-      .map((text) => createElement("p", { textContent: text })),
-  );
+  byId("description-text").replaceChildren(...renderParagraphs(description.trim().split(/\n\s*\n/)));
   byId("description").hidden = !description.trim();
   byId("at").max = String(durationOf(config));
   byId("at").value = String(faultStartMs());
@@ -136,7 +139,7 @@ function renderForm() {
   const faulty = activeFaultsAt(config, faultStartMs());
   const drawn =
     faulty.links.size + faulty.nodes.size
-      ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`]
+      ? [`${formatCount(faulty.links.size, "link")} and ${formatCount(faulty.nodes.size, "node")} affected`]
       : [];
   const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
   byId("picture").textContent =
@@ -146,11 +149,11 @@ function renderForm() {
   updateUrl();
   byId("forking").hidden = !config.fork;
   if (config.fork) {
-    const leaveButton = createElement("button", {
-      type: "button",
-      textContent: "Leave the fork",
-      onclick: () => applyEdit((current) => ({ ...current, fork: null })),
-    });
+    const leaveButton = buildElement(
+      "button",
+      { type: "button", onclick: () => applyEdit((current) => ({ ...current, fork: null })) },
+      "Leave the fork",
+    );
     byId("forking").replaceChildren(
       `This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `,
       leaveButton,
@@ -170,6 +173,7 @@ function createFaultDiagram() {
   return new FaultDiagram(byId("network"), {
     onLink: (ends) => addFault(chosen("link-kind").fault(...ends)),
     onNode: (name) => addFault(chosen("node-kind").fault(name)),
+    onPartition: () => applyEdit((current) => withHealedPartition(current, faultStartMs())),
   });
 }
 
@@ -179,7 +183,7 @@ function renderSites() {
   const counts = /** @type {const} */ (["nodes", "clients"]);
   const fields = sitesOf(config).flatMap((site, index) =>
     counts.map((field) => {
-      const input = createElement("input", {
+      const input = buildElement("input", {
         type: "number",
         min: "0",
         max: "20",
@@ -188,7 +192,7 @@ function renderSites() {
       });
       input.onchange = () =>
         applyEdit((current) => withSite(current, index, { [field]: Math.max(0, Math.round(Number(input.value))) }));
-      return createElement("label", {}, `${site.name} ${field} `, input);
+      return buildElement("label", {}, `${site.name} ${field} `, input);
     }),
   );
   byId("sites").replaceChildren(...fields);
@@ -197,13 +201,13 @@ function renderSites() {
 function renderSystems() {
   byId("systems").replaceChildren(
     ...catalogue.systems.map((system) => {
-      const box = createElement("input", { type: "checkbox", value: system });
+      const box = buildElement("input", { type: "checkbox", value: system });
       box.onchange = () =>
         applyEdit((current) => ({
           ...current,
           systems: catalogue.systems.filter((name) => (name === system ? box.checked : current.systems.includes(name))),
         }));
-      return createElement("label", {}, box, ` ${system}`);
+      return buildElement("label", {}, box, ` ${system}`);
     }),
   );
 }
@@ -213,16 +217,12 @@ function renderFaults() {
     ...faultsOf(config).map((fault, index) => {
       // Show the kind and start time until the engine has returned a description.
       const description = fault.description ?? `${faultKindName(fault)}, from ${formatShortSeconds(fault.at_ms)}`;
-      const remove = createElement("button", {
-        type: "button",
-        textContent: "Remove",
-        disabled: isBeforeFork(config, fault),
-      });
+      const remove = buildElement("button", { type: "button", disabled: isBeforeFork(config, fault) }, "Remove");
       remove.setAttribute("aria-label", `Remove: ${description}`);
       remove.onclick = () => applyEdit((current) => withoutFault(current, index));
-      const show = createElement("button", { type: "button", className: "link", textContent: description });
+      const show = buildElement("button", { type: "button", class: "link" }, description);
       show.onclick = () => goTo(fault.at_ms);
-      return createElement("li", {}, show, " ", remove);
+      return buildElement("li", {}, show, " ", remove);
     }),
   );
 }
@@ -236,7 +236,7 @@ function goTo(ms) {
 /** @param {string} name */
 function selectScenario(name) {
   const plan = catalogue.scenarios.find(({ scenario }) => scenario === name);
-  config = createConfig(plan, byId("seed").value.trim() || "0");
+  config = createConfig(plan, enteredSeed());
   if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
   showError(null);
   // A scenario's nemesis generates its faults from the seed.
@@ -269,7 +269,7 @@ async function refreshPlan() {
 /** @param {File} file */
 async function openScenarioFile(file) {
   const toml = await file.text();
-  const seed = byId("seed").value.trim() || "0";
+  const seed = enteredSeed();
   const plan = await engine.request({ request: "plan", config: { toml, seed } });
   if (plan.kind === "refused") return showError(plan.message);
   const previousSystems = config.systems;
@@ -299,7 +299,7 @@ async function cancelRun() {
 
 async function submitRun() {
   await cancelRun();
-  config = { ...config, seed: byId("seed").value.trim() || "0" };
+  config = { ...config, seed: enteredSeed() };
   if (config.fork && config.seed !== config.fork.original.config.seed) {
     showError("A fork must use the same seed as the original run.");
     return;
@@ -372,6 +372,29 @@ function setBusy(busy, isInitial = false) {
 
 const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?" };
 
+/** @param {RunResponse["outcomes"][number]} outcome */
+function renderVerdict({ system, verdict, violations, inconclusive, acked, unknown, digest }) {
+  const reason = violations[0]?.certificate.explanation ?? (inconclusive[0] || "every check passed.");
+  return buildElement(
+    "li",
+    { class: verdict, "data-system": system, "data-digest": digest },
+    buildElement("b", {}, `${VERDICT_SYMBOLS[verdict]} ${system}`),
+    ` ${verdict}: ${reason.replace(/\.?$/, ".")} ${formatCount(acked, "operation")} acknowledged, ${unknown} unknown. `,
+    buildElement("code", { title: "digest" }, digest),
+  );
+}
+
+/** @type {(index: number, isShown: boolean) => HTMLElement} */
+function renderRunTab(index, isShown) {
+  const { plan, seed, fork } = runs[index].config;
+  const name = `${index + 1}. ${plan.scenario}, seed ${seed}${fork ? `, forked at ${formatShortSeconds(fork.at_ms)}` : ""}`;
+  const onclick = () => {
+    loadConfig(runs[index].config);
+    showRun(index);
+  };
+  return buildElement("button", { type: "button", "aria-pressed": String(isShown), onclick }, name);
+}
+
 /**
  * Shows a stored run in the results section and in the run player.
  * @param {number} index
@@ -380,42 +403,8 @@ const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?"
 function showRun(index, display = { t: runPlayer.view.t }) {
   const { config: runConfig, answer: response, url, file, duration } = runs[index];
   byId("result").hidden = false;
-  byId("runs").replaceChildren(
-    ...runs.map(({ config }, other) => {
-      const name = `${other + 1}. ${config.plan.scenario}, seed ${config.seed}${config.fork ? `, forked at ${formatShortSeconds(config.fork.at_ms)}` : ""}`;
-      const tab = createElement("button", {
-        type: "button",
-        textContent: name,
-        onclick: () => {
-          loadConfig(runs[other].config);
-          showRun(other);
-        },
-      });
-      tab.setAttribute("aria-pressed", String(other === index));
-      return tab;
-    }),
-  );
-
-  byId("verdicts").replaceChildren(
-    ...response.outcomes.map((outcome) => {
-      const found =
-        outcome.violations[0]?.certificate.explanation ?? (outcome.inconclusive[0] || "every check passed.");
-      const item = createElement(
-        "li",
-        { className: outcome.verdict },
-        createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }),
-      );
-      const sentence = found.replace(/\.?$/, ".");
-      item.append(
-        ` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `,
-      );
-      item.append(createElement("code", { textContent: outcome.digest, title: "digest" }));
-      item.dataset.system = outcome.system;
-      item.dataset.digest = outcome.digest;
-      return item;
-    }),
-  );
-
+  byId("runs").replaceChildren(...runs.map((_, other) => renderRunTab(other, other === index)));
+  byId("verdicts").replaceChildren(...response.outcomes.map(renderVerdict));
   byId("partings").textContent = "";
   Object.assign(byId("save"), { href: file, download: response.file });
   byId("whole").href = url;
@@ -490,7 +479,7 @@ function showInRaftView(run, { raft = null, status = "" }) {
 function createRaftView() {
   /** @param {RaftAction} action */
   const fork = (action) =>
-    forkCurrentRun(action, action.ms, {
+    forkCurrentRun(action.edit, action.ms, {
       t: action.ms,
       raft: raftView.position,
       status: `Forked: ${action.outcome}. The browser's Back undoes it.`,
@@ -499,7 +488,7 @@ function createRaftView() {
     closeLabel: "Playground",
     onMove: updateUrl,
     onExtend: extendCurrentRun,
-    buttons: [setUpCopyButton(createElement("button"), () => encodeView(currentRun.config))],
+    buttons: [setUpCopyButton(buildElement("button"), () => encodeView(currentRun.config))],
     onClose: ({ t }) => {
       runPlayer.view.go(t);
       byId("open-raft").focus();
@@ -525,8 +514,7 @@ async function extendCurrentRun() {
 }
 
 function openRaftView() {
-  runPlayer.player.stop();
-  runPlayer.headline.skip(runPlayer.view.t);
+  runPlayer.playback.stop();
   raftView.open({ t: runPlayer.view.t });
 }
 
@@ -567,13 +555,15 @@ function loadConfig(next) {
 }
 
 /**
- * Forks the current run at time `ms` by applying an action, and by default resumes playback from there.
- * @param {{ edit: ConfigEdit }} action
+ * Forks the current run at time `ms` by applying an edit, and by default resumes playback from there.
+ * @param {ConfigEdit} edit
  * @param {number} ms
  * @param {DisplayOptions} [display]
  */
-async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true }) {
-  if (!currentRun) return;
+async function forkCurrentRun(edit, ms, display = { t: ms, autoplay: true }) {
+  if (!currentRun || isBusy()) return;
+  runPlayer.playback.stop();
+
   let fork;
   try {
     fork = edit(forkConfig({ ...currentRun.config, fork: null }, ms));
@@ -603,7 +593,7 @@ async function encodeView(runConfig) {
     (await encodeShareLink(
       toEngineConfig(runConfig),
       runConfig.systems,
-      raftPosition || runPlayer.headline.isAsking ? null : runPlayer.view.t,
+      raftPosition || runPlayer.isAsking ? null : runPlayer.view.t,
     )) + raftPosition
   );
 }
@@ -683,13 +673,10 @@ async function openLink(recorded = null) {
     return setBusy(false);
   }
 
-  runPlayer.showPlaceholder(
-    runTitle(linkConfig),
-    sitesOf(linkConfig),
-    linkConfig.systems,
-    durationOf(linkConfig),
-    "Running the simulation.",
+  const placeholders = linkConfig.systems.map((system) =>
+    placeholderRun(system, sitesOf(linkConfig), durationOf(linkConfig), "Running the simulation."),
   );
+  runPlayer.show(runTitle(linkConfig), placeholders.map(withSceneIndexes));
   setBusy(true, true);
   document.documentElement.dataset.ready = "true";
   // Ignore edits made in the meantime, which are not part of the link.
@@ -705,9 +692,7 @@ async function openLink(recorded = null) {
 async function showRecordedRun() {
   if (isNative || location.hash) return null;
   /** @type {RecordedRun | null} */
-  const found = await fetch("opening.json")
-    .then((response) => (response.ok ? response.json() : null))
-    .catch(ignoreError);
+  const found = await fetchSiteFile("opening.json");
   if (!found || location.hash) return null;
   runPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
@@ -719,9 +704,7 @@ let parity = "";
 async function describeParity() {
   if (isNative) return "";
   /** @type {{ tested: number, different: string[] } | null} */
-  const report = await fetch("parity.json")
-    .then((response) => (response.ok ? response.json() : null))
-    .catch(ignoreError);
+  const report = await fetchSiteFile("parity.json");
   if (!report) {
     return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
   }
@@ -741,8 +724,7 @@ function installListeners() {
   byId("scenario").onchange = () => selectScenario(byId("scenario").value);
   byId("crash-leader").onclick = () => {
     const ms = Math.ceil(runPlayer.view.t);
-    runPlayer.player.stop();
-    forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
+    forkCurrentRun(crashLeader(ms, catalogue.kinds), ms);
   };
   byId("open-raft").onclick = openRaftView;
   setUpCopyButton(byId("copy-link"), () => encodeView(currentRun.config));
@@ -754,7 +736,7 @@ function installListeners() {
   }).observe(byId("page"));
 
   byId("seed").onchange = () => {
-    config = { ...config, seed: byId("seed").value.trim() || "0" };
+    config = { ...config, seed: enteredSeed() };
     refreshPlan();
   };
   byId("open").onchange = async () => {
@@ -789,18 +771,12 @@ async function start() {
   addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
   if (showsLessons) return startLessons(engine, engineLocation);
 
-  runPlayer = createRunPlayer({
+  runPlayer = new RunPlayer({
     // Offer no actions while the engine is loading or busy.
     getActions: (run, target, ms) =>
-      (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds)).map(
-        (action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) }),
-      ),
-    onBuy: (client, key, ms) => {
-      if (!byId("crash-leader").disabled) {
-        forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
-      }
-    },
-    onSeek: () => updateUrl(),
+      currentRun && !isBusy() ? availableActions(currentRun.config, run, target, ms, catalogue.kinds) : [],
+    onEdit: forkCurrentRun,
+    onSeek: updateUrl,
   });
   raftView = createRaftView();
   faultDiagram = createFaultDiagram();
@@ -816,15 +792,13 @@ async function start() {
 
   parity = await describeParity();
   byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
-  byId("scenario").replaceChildren(
-    ...catalogue.scenarios.map(({ scenario }) => createElement("option", { textContent: scenario })),
-  );
+  byId("scenario").replaceChildren(...catalogue.scenarios.map(({ scenario }) => buildElement("option", {}, scenario)));
   menus = {
     "link-kind": faultTemplates(catalogue.kinds, "link"),
     "node-kind": faultTemplates(catalogue.kinds, "node"),
   };
   for (const [id, templates] of Object.entries(menus)) {
-    byId(id).replaceChildren(...templates.map(({ label }) => createElement("option", { textContent: label })));
+    byId(id).replaceChildren(...templates.map(({ label }) => buildElement("option", {}, label)));
   }
   renderSystems();
 

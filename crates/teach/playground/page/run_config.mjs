@@ -291,6 +291,30 @@ export function withFaultEnd(config, index, at_ms) {
 }
 
 /**
+ * Returns the configuration in which the partitions that are active at `at_ms` end then. One that would start at that
+ * time is removed.
+ * @param {RunConfig} config
+ * @param {number} at_ms
+ */
+export function withHealedPartition(config, at_ms) {
+  const partitions = activeFaultsAt(config, at_ms).active.filter(isPartition);
+
+  // Start with the last, because a removal changes the indexes that follow it.
+  let healed = config;
+  for (const fault of partitions.toReversed()) {
+    const index = faultsOf(config).indexOf(fault);
+    healed = fault.at_ms === at_ms ? withoutFault(healed, index) : withFaultEnd(healed, index, at_ms);
+  }
+  return healed;
+}
+
+/**
+ * A plan lists no links for a fault on a role, such as `@leader`.
+ * @param {ScheduledFault} fault
+ */
+const isPartition = ({ fault, blocked_links }) => blocked_links?.length > 0 || ["partition", "isolate"].includes(fault);
+
+/**
  * Returns the configuration with a different number of nodes or clients at the site `index`. Its run differs from the
  * start and numbers its hosts differently, so it is not a fork and has no added purchases or writes.
  * @param {RunConfig} config

@@ -1,27 +1,27 @@
-// The run player at the top of the playground: cluster diagrams, playback controls, and the action menu of nodes and
-// links.
+// The first screen of the playground: the cluster diagrams, their player, and the menu of actions on nodes and links.
 
-import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
+import { withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
+import { formatSeconds } from "#viewer/format.mjs";
 import { createOverview } from "#viewer/overview.mjs";
-import { isMotionAllowed, Player } from "#viewer/playback.mjs";
+import { isMotionAllowed, Playback } from "#viewer/playback.mjs";
 import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes } from "#viewer/playback_speed.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";
-import { Headline } from "./headline.mjs";
+import { canAsk, renderHeadline } from "./headline.mjs";
+import { withHealedPartition, withPurchase } from "./run_config.mjs";
 import { findMoments } from "./story_moments.mjs";
 
 /** @import { PageData, RunResponse } from "#json" */
-/** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
+/** @import { Point } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { PlaygroundElements, RunPlayer, RunPlayerOptions } from "./types/page.d.ts" */
+/** @import { DisplayOptions, RunPlayerOptions } from "./types/page.d.ts" */
 
-export { isMotionAllowed };
-
-const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
+/** The distance in pixels between the menu and the edges of the window. */
+const MENU_MARGIN = 8;
 
 /**
  * Decodes the runs in a response of the engine.
@@ -56,284 +56,173 @@ export function commonEventPrefix({ events: a }, { events: b }) {
 /** Event fields that hold hashes. Each run renumbers its hashes, so these fields cannot be compared between runs. */
 const HASH_FIELDS = new Set(["payload", "outcome", "state"]);
 
-/**
- * Creates the run player.
- *
- * `getActions(run, target, ms)` returns the actions on a node or link as `{ label, act }`. `onBuy(client, key, ms)` is
- * called when the user makes a customer request a seat. `onSeek(ms)` is called whenever playback or seeking stops.
- * @param {RunPlayerOptions} options
- */
-export function createRunPlayer({ getActions, onBuy, onSeek }) {
-  const play = byId("play");
-  const slow = byId("slow");
-  const time = byId("time");
-  const now = byId("now");
-  const all = byId("all-messages");
+/** Plays runs side by side. Back and Next move between their moments. */
+export class RunPlayer {
+  view = new View(1);
+  /** @type {Run[]} */
+  runs = [];
+  /** @type {number[]} */
+  #moments = [];
+  /** @type {Float64Array | null} The times of the events, once they are needed. */
+  #eventTimes = null;
+  #menu = document.getElementById("acts");
 
-  const runPlayer = /** @type {RunPlayer} */ ({
-    view: new View(1),
-    runs: [],
-    overview: null,
-    steps: null,
-    moments: [],
-  });
-  runPlayer.player = new Player(runPlayer.view, { highlights: [], endTime: Infinity }, () => {
-    play.textContent = runPlayer.player.playing ? "Pause" : "Play";
-    if (runPlayer.player.playing) runPlayer.headline.skip(runPlayer.view.t);
-    else onSeek(runPlayer.view.t);
-  });
-  runPlayer.headline = new Headline(() => runPlayer.player.start());
-
-  const updateClock = () => {
-    time.value = String(Math.round(runPlayer.view.t));
-    now.textContent = `${(runPlayer.view.t / 1000).toFixed(3)} s`;
-    time.setAttribute("aria-valuetext", now.textContent);
-  };
-  /** @param {View} view */
-  const follow = (view) =>
-    view.onChange(() => {
-      runPlayer.overview?.invalidate();
-      runPlayer.headline.follow(view.t);
-      updateClock();
+  /** @param {RunPlayerOptions} options */
+  constructor(options) {
+    this.options = options;
+    this.playback = new Playback(document.getElementById("controls"), {
+      back: () => this.#goBack(),
+      next: () => this.#playToNextMoment(),
+      step: (direction) => this.#step(direction),
     });
+    this.playback.bar.slider.onchange = options.onSeek;
+
+    const slow = document.getElementById("slow");
+    slow.onclick = () => {
+      this.view.set({ speed: this.view.speed ? null : SLOW_MOTION_SPEED });
+      slow.ariaPressed = String(this.view.speed !== null);
+      this.playback.start(this.playback.target);
+    };
+    const allMessages = document.getElementById("all-messages");
+    allMessages.onclick = () => {
+      this.view.set({ routine: !this.view.routine });
+      allMessages.ariaPressed = String(this.view.routine);
+    };
+  }
+
+  /** Whether the prediction question is waiting for an answer. */
+  get isAsking() {
+    return document.querySelector(".vote button") !== null;
+  }
+
+  /**
+   * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
+   * question applies to these runs, asks the question first.
+   * @param {string} title
+   * @param {Run[]} runs
+   * @param {DisplayOptions} [options]
+   */
+  show(title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) {
+    const view = new View(Math.max(...runs.map(({ end }) => end)));
+    const isPlaceholder = runs.some(({ note }) => note);
+    const heading = buildElement("div", {}, title);
+    const overview = createOverview(document.getElementById("opening"), {
+      title,
+      runs,
+      view,
+      seat,
+      heading,
+      onSelect: isPlaceholder ? null : (run, target, position) => this.#select(run, target, position),
+    });
+
+    this.playback.load(view, overview);
+    this.playback.bar.element.hidden = false;
+    view.onChange((changed) => {
+      overview.invalidate();
+      // The menu's actions apply to the time at which it was opened.
+      this.#menu.hidePopover();
+      if (changed.includes("playing") && !view.playing) this.options.onSeek();
+    });
+    view.set({ t: t ?? playbackStartTime(overview.highlights), speed: this.view.speed, routine: this.view.routine });
+
+    this.view = view;
+    this.runs = runs;
+    this.#moments = isPlaceholder ? [] : findMoments(runs, overview);
+    this.#eventTimes = null;
+
+    const onGuess = isAsking && canAsk(runs, view.t) ? () => this.playback.start() : null;
+    const choiceKeys = renderHeadline(heading, { title, runs, view, endTime: overview.endTime, onGuess });
+    this.playback.bar.keys = { ...this.#buyingKeys(), ...choiceKeys };
+    overview.fit();
+    if (autoplay && !onGuess) this.playback.start();
+  }
+
+  /** If playback is already on its way to a moment, it first skips to that one. */
+  #playToNextMoment() {
+    if (this.playback.target !== null) this.#seek(this.playback.target);
+
+    const next = this.#moments.find((t) => t > this.view.t);
+    if (next === undefined) return;
+
+    if (isMotionAllowed()) this.playback.start(next);
+    else this.#seek(next);
+  }
+
+  #goBack() {
+    const stops = [playbackStartTime(this.playback.overview.highlights), ...this.#moments];
+    this.#seek(stops.findLast((t) => t < this.view.t) ?? this.view.t);
+  }
+
+  /** @param {number} direction */
+  #step(direction) {
+    this.#eventTimes ??= stepTimes(this.runs);
+    this.#seek(adjacentStepTime(this.#eventTimes, this.view.t, direction));
+  }
+
+  /** @param {number} t */
+  #seek(t) {
+    this.playback.seek(t);
+    this.options.onSeek();
+  }
+
+  /** The initial of a site makes one of its customers request a seat. */
+  #buyingKeys() {
+    const [{ scene, sites }] = this.runs;
+    /** @type {Record<string, () => void>} */
+    const keys = {};
+    for (const { name, clients } of sites) {
+      if (!scene.featured || !clients.length) continue;
+      const findCustomer = () => clients.find((client) => isClientAvailable(this.runs, client, this.view.t));
+      keys[name[0]] ??= () => this.#buy(findCustomer() ?? clients[0]);
+    }
+    return keys;
+  }
+
   /** @param {number} client */
-  const buy = (client) => {
-    const ms = Math.ceil(runPlayer.view.t);
-    runPlayer.player.stop();
-    onBuy(client, seatOnSaleAt(runPlayer.runs, ms), ms);
-  };
+  #buy(client) {
+    const ms = Math.ceil(this.view.t);
+    this.options.onEdit((config) => withPurchase(config, { at_ms: ms, client, key: seatOnSaleAt(this.runs, ms) }), ms);
+  }
+
   /**
    * @param {Run} run
    * @param {DiagramTarget} target
    * @param {Point} position
    */
-  const onSelect = (run, target, position) => {
-    if (target.client !== undefined) return buy(target.client);
-    const actions = getActions(run, target, Math.ceil(runPlayer.view.t));
-    if (actions.length) openMenu(runPlayer, actions, targetName(run, target), position);
-  };
+  #select(run, target, position) {
+    const ms = Math.ceil(this.view.t);
+    if (target.client !== undefined) return this.#buy(target.client);
+    if (target.partition) return this.options.onEdit((config) => withHealedPartition(config, ms), ms);
 
-  /** Makes an available customer request a seat, at the site whose name starts with `letter`. */
-  runPlayer.buyAt = (letter) => {
-    const [run] = runPlayer.runs;
-    const site =
-      run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
-    if (site) {
-      buy(
-        site.clients.find((client) => isClientAvailable(runPlayer.runs, client, runPlayer.view.t)) ?? site.clients[0],
-      );
-    }
-  };
+    const actions = this.options.getActions(run, target, ms);
+    if (!actions.length) return;
 
-  /**
-   * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
-   * question applies to these runs, asks the question first.
-   */
-  runPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
-    closeMenu();
-    runPlayer.player.stop();
-
-    const view = new View(Math.max(...runs.map(({ end }) => end)));
-    const isPlaceholder = runs.some(({ note }) => note);
-    Object.assign(runPlayer, { runs, view, steps: null });
-    runPlayer.overview = createOverview(byId("opening"), {
-      title,
-      runs,
-      view,
-      seat,
-      onSelect: isPlaceholder ? null : onSelect,
-      heading: runPlayer.headline.container,
+    const name = target.link ? `the link ${target.link.map(run.name).join(" \u2013 ")}` : run.name(target.node);
+    const buttons = actions.map(({ label, edit }) => {
+      const button = buildElement("button", { type: "button", popovertarget: this.#menu.id }, label);
+      button.onclick = () => this.options.onEdit(edit, ms);
+      return button;
     });
-    const { highlights, endTime } = runPlayer.overview;
-    Object.assign(runPlayer.player, { view, highlights, endTime });
-    runPlayer.moments = isPlaceholder ? [] : findMoments(runs, runPlayer.overview);
-
-    time.max = String(Math.ceil(view.end));
-    view.set({
-      t: t ?? (isPlaceholder ? 0 : playbackStartTime(highlights)),
-      speed: selectedSpeed(),
-      routine: isPressed(all),
-    });
-    runPlayer.headline.show(runs, title, { endTime: Math.min(endTime, view.end), t: view.t, isAsking });
-    follow(view);
-    runPlayer.overview.fit();
-    updateClock();
-    if (autoplay && !isPlaceholder && !runPlayer.headline.isAsking) runPlayer.player.start();
-  };
-
-  /** Shows the hosts of runs that have not finished yet. */
-  runPlayer.showPlaceholder = (title, sites, systems, end, note) =>
-    runPlayer.show(
-      title,
-      systems.map((system) => withSceneIndexes(placeholderRun(system, sites, end, note))),
-    );
-
-  runPlayer.step = (direction) => {
-    runPlayer.steps ??= stepTimes(runPlayer.runs);
-    runPlayer.seek(adjacentStepTime(runPlayer.steps, runPlayer.view.t, direction));
-  };
-
-  runPlayer.seek = (t) => {
-    runPlayer.player.stop();
-    runPlayer.headline.skip(t);
-    runPlayer.view.go(t);
-    onSeek(t);
-  };
-
-  /** @param {HTMLElement} button */
-  const isPressed = (button) => button.getAttribute("aria-pressed") === "true";
-  const selectedSpeed = () => (isPressed(slow) ? SLOW_MOTION_SPEED : null);
-  all.onclick = () => {
-    all.setAttribute("aria-pressed", String(!isPressed(all)));
-    runPlayer.view.set({ routine: isPressed(all) });
-  };
-  play.onclick = () => runPlayer.player.toggle();
-  slow.onclick = () => {
-    slow.setAttribute("aria-pressed", String(!selectedSpeed()));
-    runPlayer.view.set({ speed: selectedSpeed() });
-    runPlayer.player.start();
-  };
-  byId("previous").onclick = () => goToPreviousMoment(runPlayer);
-  byId("next").onclick = () => playToNextMoment(runPlayer);
-  byId("step-back").onclick = () => runPlayer.step(-1);
-  byId("step").onclick = () => runPlayer.step(1);
-  time.oninput = () => {
-    // Read the slider first, because stopping playback resets it to the current time.
-    const t = Number(time.value);
-    runPlayer.player.stop();
-    runPlayer.headline.skip(t);
-    runPlayer.view.go(t);
-  };
-  time.onchange = () => onSeek(runPlayer.view.t);
-  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => runPlayer.overview?.fit());
-  document.addEventListener("keydown", (event) => handleKey(event, runPlayer));
-  return runPlayer;
+    this.playback.stop();
+    openMenu(this.#menu, `${name}, from ${formatSeconds(ms)}`, buttons, position);
+  }
 }
 
 /**
- * Plays to the next moment. If playback is already on its way to a moment, it first skips to that one.
- * @param {RunPlayer} runPlayer
- */
-function playToNextMoment({ player, view, moments, seek }) {
-  if (player.target !== null) seek(player.target);
-
-  const next = moments.find((t) => t > view.t);
-  if (next === undefined) return;
-
-  if (isMotionAllowed()) player.playTo(next);
-  else seek(next);
-}
-
-/** @param {RunPlayer} runPlayer */
-function goToPreviousMoment({ player, view, moments, seek }) {
-  const previous = moments.findLast((t) => t < view.t) ?? playbackStartTime(player.highlights);
-  if (previous < view.t) seek(previous);
-}
-
-/**
- * Returns whether a key is meant for the player: it fills most of the window, and no form field has the focus.
- * @param {KeyboardEvent} event
- */
-function isPlayerKey({ key, target, ctrlKey, metaKey, altKey }) {
-  if (ctrlKey || metaKey || altKey) return false;
-
-  const focused = /** @type {Element} */ (target);
-  const isInField = focused.matches("input:not(#time), select");
-  const pressesButton = key === " " && focused.matches("button, summary");
-  const isInView = byId("first").getBoundingClientRect().bottom > innerHeight / 2;
-  return isInView && !isInField && !pressesButton;
-}
-
-/**
- * @param {KeyboardEvent} event
- * @param {RunPlayer} runPlayer
- */
-function handleKey(event, runPlayer) {
-  if (event.key === "Escape") closeMenu();
-  if (!isPlayerKey(event)) return;
-
-  if (/^[1-4]$/.test(event.key)) return runPlayer.headline.choose(Number(event.key) - 1);
-  if (/^[a-z]$/.test(event.key)) return runPlayer.buyAt(event.key);
-  const act = {
-    " ": () => runPlayer.player.toggle(),
-    ArrowRight: () => runPlayer.step(1),
-    ArrowLeft: () => runPlayer.step(-1),
-    PageDown: () => playToNextMoment(runPlayer),
-    PageUp: () => goToPreviousMoment(runPlayer),
-  }[event.key];
-  if (!act) return;
-
-  event.preventDefault();
-  closeMenu();
-  // Page Up from further down can leave the player partly hidden.
-  scrollTo({ top: 0 });
-  act();
-}
-
-/**
- * @param {Run} run
- * @param {DiagramTarget} target
- */
-const targetName = (run, { node, link }) => (link ? `the link ${link.map(run.name).join(" \u2013 ")}` : run.name(node));
-
-/**
- * The playback state and the focus at the time the menu opened, which are restored when it closes.
- * @type {{ runPlayer: RunPlayer, wasPlaying: boolean, focus: HTMLElement | null } | null}
- */
-let menuState = null;
-
-/**
- * @param {RunPlayer} runPlayer
- * @param {MenuAction[]} actions
+ * Opens a popover below `position`. The browser closes it on Escape or a click elsewhere, and restores the focus.
+ * @param {HTMLElement} menu
  * @param {string} title
+ * @param {HTMLElement[]} buttons
  * @param {Point} position
  */
-function openMenu(runPlayer, actions, title, position) {
-  closeMenu();
-  const focus = /** @type {HTMLElement | null} */ (document.activeElement);
-  menuState = { runPlayer, wasPlaying: runPlayer.player.playing, focus };
-  runPlayer.player.stop();
+function openMenu(menu, title, buttons, { x, y }) {
+  const cancel = buildElement("button", { type: "button", class: "link", popovertarget: menu.id }, "Cancel");
+  menu.replaceChildren(buildElement("p", {}, title), ...buttons, cancel);
+  menu.showPopover();
 
-  const menu = byId("acts");
-  const buttons = actions.map(({ label, act }) =>
-    buildElement(
-      "button",
-      {
-        type: "button",
-        onclick: () => {
-          menuState = null;
-          menu.hidden = true;
-          act();
-        },
-      },
-      label,
-    ),
-  );
-  menu.replaceChildren(
-    buildElement("p", {}, `${title}, from ${byId("now").textContent}`),
-    ...buttons,
-    buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"),
-  );
-  menu.hidden = false;
-
-  const width = menu.offsetWidth;
-  const height = menu.offsetHeight;
-  const left = Math.min(Math.max(8, position.x - width / 2), innerWidth - width - 8);
-  const top = Math.min(Math.max(8, position.y + 8), innerHeight - height - 8);
-  Object.assign(menu.style, { left: `${left}px`, top: `${top}px` });
-  menu.querySelector("button").focus();
+  const left = Math.min(x - menu.offsetWidth / 2, innerWidth - menu.offsetWidth - MENU_MARGIN);
+  const top = Math.min(y + MENU_MARGIN, innerHeight - menu.offsetHeight - MENU_MARGIN);
+  menu.style.left = `${Math.max(MENU_MARGIN, left)}px`;
+  menu.style.top = `${Math.max(MENU_MARGIN, top)}px`;
+  buttons[0].focus();
 }
-
-function closeMenu() {
-  if (!menuState) return;
-  const { runPlayer, wasPlaying, focus } = menuState;
-  menuState = null;
-  byId("acts").hidden = true;
-  focus?.focus?.({ preventScroll: true });
-  if (wasPlaying) runPlayer.player.start();
-}
-
-document.addEventListener("pointerdown", ({ target }) => {
-  const isInMenu = target instanceof Element && target.closest("#acts");
-  if (!isInMenu) closeMenu();
-});

@@ -6,8 +6,7 @@ use crate::class::shared_class::SharedClass;
 use crate::class::state::{Ports, Record};
 use crate::complete_executable::run_worker;
 use crate::engine::Engine;
-use crate::http_server::{Backend, RequestQueue, serve, serve_with_limits};
-use axum::Router;
+use crate::http_server::{Backend, RequestQueue, first_class, serve, serve_with_limits};
 use axum::http::Uri;
 use clap::Args;
 use schism_commands::hand_over::{Executable, hand_over};
@@ -152,7 +151,7 @@ impl PlaygroundArgs {
         ServerAddresses { address, class: None }.print(site_url, terminal);
 
         let queue = RequestQueue::new(self.jobs.count());
-        serve(listener, backend, queue, site_url, Router::new()).await
+        serve(listener, backend, queue, site_url, first_class::router()).await
     }
 
     async fn serve_class(

@@ -3,7 +3,7 @@
 import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { renderRequestChart } from "#report/request_chart.mjs";
 import { inflate } from "#viewer/decode.mjs";
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 
 /** @import { LessonRunsView } from "#json" */
 
@@ -15,11 +15,11 @@ async function start() {
     .getElementById("lives")
     .replaceChildren(...report.variants.map((variant) => renderRequestChart(variant, report.until_us)));
   const evidence = report.variants.map(({ name, description, evidence: tables }) =>
-    createElement(
+    buildElement(
       "details",
       {},
-      createElement("summary", { textContent: `${name}: ${description}` }),
-      ...tables.map(renderEvidenceChart),
+      buildElement("summary", {}, `${name}: ${description}`),
+      tables.map(renderEvidenceChart),
     ),
   );
   if (evidence.length > 0) evidence[0].open = true;

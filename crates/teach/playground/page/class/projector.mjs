@@ -1,7 +1,7 @@
 // The projector page of the classroom game, with the teacher's controls.
 
 import { ClusterView } from "#viewer/cluster_view.mjs";
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { formatList } from "#viewer/format.mjs";
 import { send, ViewSubscription } from "./connection.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
@@ -22,8 +22,8 @@ let currentView = null;
 
 const cluster = new ClusterView({
   title: "The servers",
-  onSelect: ({ node, link }) =>
-    sendAction(link ? { do: "cable" } : { do: "server", name: currentView.servers[node].name }),
+  onSelect: ({ node }) =>
+    sendAction(node === undefined ? { do: "cable" } : { do: "server", name: currentView.servers[node].name }),
 });
 
 /** @param {{ do: string, name?: string, player?: number, store?: string }} action */
@@ -102,14 +102,14 @@ function renderSide({ players }, side) {
 
   /** @param {PlayerView} view */
   const person = ({ id, name, key, outcome: result }) => {
-    const button = createElement("button", {
+    const button = buildElement("button", {
       title: `Remove ${name}`,
+      "data-told": result,
       onclick: () => confirm(`Remove ${name}?`) && sendAction({ do: "remove", player: id }),
     });
-    if (key) button.append(createElement("kbd", { textContent: key.toUpperCase() }), " ");
+    if (key) button.append(buildElement("kbd", {}, key.toUpperCase()), " ");
     button.append(name);
-    if (result) button.dataset.told = result;
-    return createElement("li", {}, button);
+    return buildElement("li", {}, button);
   };
   updateList(
     site.querySelector(".people"),
@@ -142,7 +142,7 @@ function renderDoubleSales({ twice: doubleSales, phase }) {
     `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${formatList(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
   const [latest, ...earlier] = phase === "selling" || phase === "closing" ? doubleSales.toReversed() : [];
   const lines = latest ? [describe(latest), ...earlier.map(({ seat, names }) => `${seat}: ${formatList(names)}`)] : [];
-  updateList(byId("twice"), lines, (line) => createElement("p", { textContent: line }));
+  updateList(byId("twice"), lines, (line) => buildElement("p", {}, line));
 }
 
 byId("servers").append(cluster.element);

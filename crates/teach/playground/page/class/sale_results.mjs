@@ -1,5 +1,5 @@
 // The results of a sale and of its replay, on the projector.
-import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { STORE_NAMES } from "./store_names.mjs";
 
 /** @import { ResultRow, SeatResult, Store, TeacherView } from "#json" */
@@ -87,20 +87,20 @@ export function renderResults({ sheet, stores, max_severity: worstFault }) {
   byId("why").hidden = !sheet.length;
 
   /**
-   * @param {string} textContent
-   * @param {Partial<HTMLTableCellElement>} [properties]
+   * @param {string} text
+   * @param {Record<string, string | number>} [attributes]
    */
-  const heading = (textContent, properties = {}) => createElement("th", { scope: "col", textContent, ...properties });
+  const heading = (text, attributes = {}) => buildElement("th", { scope: "col", ...attributes }, text);
   /** @param {...HTMLElement} cells */
-  const row = (...cells) => createElement("tr", {}, ...cells);
-  /** @param {string} textContent */
-  const cell = (textContent) => createElement("td", { textContent });
+  const row = (...cells) => buildElement("tr", {}, cells);
+  /** @param {string} text */
+  const cell = (text) => buildElement("td", {}, text);
   document
     .querySelector("thead")
     .replaceChildren(
       row(
-        heading("Seat", { rowSpan: 2 }),
-        ...systems.map((store) => heading(`With ${STORE_NAMES[store]}`, { scope: "colgroup", colSpan: 3 })),
+        heading("Seat", { rowspan: 2 }),
+        ...systems.map((store) => heading(`With ${STORE_NAMES[store]}`, { scope: "colgroup", colspan: 3 })),
       ),
       row(...systems.flatMap(() => ["Owner", "Invalid receipts", "No response"].map((title) => heading(title)))),
     );
@@ -126,8 +126,8 @@ export function renderResults({ sheet, stores, max_severity: worstFault }) {
 
   const notes = Object.entries(NEW_OWNER_NOTES).filter(([mark]) => sheet.some((item) => newOwnerMark(item) === mark));
   byId("why").replaceChildren(
-    ...systems.map((store) => createElement("p", { className: "lead", textContent: explainStore(store, worstFault) })),
-    ...notes.map((note) => createElement("p", { textContent: note.join(" ") })),
+    ...systems.map((store) => buildElement("p", { class: "lead" }, explainStore(store, worstFault))),
+    ...notes.map((note) => buildElement("p", {}, note.join(" "))),
   );
 }
 
@@ -137,10 +137,10 @@ export function renderResults({ sheet, stores, max_severity: worstFault }) {
  */
 function renderResultCells(result, mark) {
   const { receipts, list: owner, waited } = result;
-  const details = owner && !receipts.includes(owner) ? [createElement("small", { textContent: " no receipt" })] : [];
+  const details = owner && !receipts.includes(owner) ? [buildElement("small", {}, " no receipt")] : [];
   return [
-    createElement("td", { className: owner ? "good" : "" }, owner ?? "unsold", mark ?? "", ...details),
-    createElement("td", { className: "bad", textContent: invalidReceipts(result).join(", ") }),
-    createElement("td", { title: waited.join(", "), textContent: String(waited.length || "") }),
+    buildElement("td", { class: owner ? "good" : "" }, owner ?? "unsold", mark ?? "", details),
+    buildElement("td", { class: "bad" }, invalidReceipts(result).join(", ")),
+    buildElement("td", { title: waited.join(", ") }, String(waited.length || "")),
   ];
 }

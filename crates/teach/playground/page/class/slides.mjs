@@ -33,9 +33,9 @@ setUpControls(player, {
   draw: () => drawScreen(player, invitation),
   describe: () => describeScreen(player, invitation),
   extraCommands: [
-    { label: "QR code", keys: ["q"], run: () => player.toggleInvitation() },
-    { label: "Game", keys: ["g"], run: () => location.assign("/game") },
-    { label: "Save the votes", keys: ["v"], run: saveVotes },
+    { label: "QR code", key: "q", run: () => player.toggleInvitation() },
+    { label: "Game", key: "g", run: () => location.assign("/game") },
+    { label: "Save the votes", key: "v", run: saveVotes },
   ],
 });
 

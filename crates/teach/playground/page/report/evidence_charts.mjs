@@ -1,7 +1,7 @@
 // Charts for a lesson's evidence and claims: bars over time, bars in tables, and predictions against measurements. The
 // Rust side decides which columns are numeric and what their units are.
 
-import { createElement, createSvgElement } from "#viewer/elements.mjs";
+import { buildElement, createSvgElement } from "#viewer/elements.mjs";
 
 /** @import { ChartSeries, CheckedClaim, EvidenceChart, VariantRunView } from "#json" */
 
@@ -36,71 +36,21 @@ function scaleMax(values, unit) {
 }
 
 /**
- * Renders the data of a chart as an accessible table.
- * @param {EvidenceChart} chart
- */
-export function renderEvidenceTable({ title, table: { header, rows } }) {
-  const head = createElement(
-    "tr",
-    {},
-    ...header.map((text) => createElement("th", { scope: "col", textContent: text })),
-  );
-  const body = rows.map((row) =>
-    createElement(
-      "tr",
-      {},
-      ...row.map((text, at) =>
-        at === 0
-          ? createElement("th", { scope: "row", textContent: text })
-          : createElement("td", { textContent: text }),
-      ),
-    ),
-  );
-  return scrollRegion(
-    title,
-    createElement("table", {}, createElement("thead", {}, head), createElement("tbody", {}, ...body)),
-  );
-}
-
-/**
- * Wraps wide content in a region that scrolls independently, also by keyboard.
- * @param {string} label
- * @param {HTMLElement} content
- */
-function scrollRegion(label, content) {
-  const region = createElement("div", { className: "scroll", tabIndex: 0 }, content);
-  region.setAttribute("role", "region");
-  region.setAttribute("aria-label", label);
-  return region;
-}
-
-/**
  * Renders one table of evidence as a figure, with bars for its numeric columns.
  * @param {EvidenceChart} evidence
  */
 export function renderEvidenceChart(evidence) {
-  const figure = createElement(
-    "figure",
-    { className: "chart" },
-    createElement("figcaption", { textContent: `${evidence.title}.` }),
-  );
-  if (evidence.series.length === 0) {
-    figure.append(renderEvidenceTable(evidence));
-  } else if (evidence.is_timeline) {
-    const charts = createElement(
+  const figure = buildElement("figure", { class: "chart" }, buildElement("figcaption", {}, `${evidence.title}.`));
+  if (evidence.is_timeline && evidence.series.length) {
+    const charts = buildElement(
       "div",
-      { className: "many" },
-      ...evidence.series.map((series) => renderTimeSeries(series, evidence)),
+      { class: "many" },
+      evidence.series.map((series) => renderTimeSeries(series, evidence)),
     );
-    const details = createElement(
-      "details",
-      {},
-      createElement("summary", { textContent: "Show as a table" }),
-      renderEvidenceTable(evidence),
-    );
-    figure.append(charts, details);
+    const summary = buildElement("summary", {}, "Show as a table");
+    figure.append(charts, buildElement("details", {}, summary, renderTable(evidence, [])));
   } else {
-    figure.append(renderBarTable(evidence));
+    figure.append(renderTable(evidence, evidence.series));
   }
   return figure;
 }
@@ -159,16 +109,15 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
       svg.append(createSvgElement("text", { class: "tick", x: middle, y: CHART_HEIGHT - 4 }, labels[at]));
     }
   });
-  return createElement("div", { className: "one" }, createElement("h4", { textContent: title }), svg);
+  return buildElement("div", { class: "one" }, buildElement("h4", {}, title), svg);
 }
 
 /**
- * Renders a table with an inline bar in each numeric cell.
+ * Renders the data of a chart as a table that scrolls, also by keyboard. The cells of `series` have bars.
  * @param {EvidenceChart} evidence
+ * @param {ChartSeries[]} series
  */
-function renderBarTable(evidence) {
-  const { title, labels, series } = evidence;
-  const { header, rows } = evidence.table;
+function renderTable({ title, table: { header, rows } }, series) {
   const column = new Map(series.map((item) => [header.indexOf(item.name, 1), item]));
   const max = new Map(series.map((item) => [item, scaleMax(valuesInUnit(series, item.unit), item.unit)]));
   /**
@@ -176,34 +125,28 @@ function renderBarTable(evidence) {
    * @param {number} at
    */
   const cell = (row, at) => {
-    const td = createElement("td", { textContent: rows[row][at] });
+    const td = buildElement("td", {}, rows[row][at]);
     const item = column.get(at);
     if (item) td.append(renderInlineBar((item.values[row] ?? 0) / max.get(item)));
     return td;
   };
 
-  const head = createElement(
+  const head = buildElement(
     "tr",
     {},
-    ...header.map((text) => createElement("th", { scope: "col", textContent: text })),
+    header.map((text) => buildElement("th", { scope: "col" }, text)),
   );
-  const body = labels.map((label, row) =>
-    createElement(
+  const body = rows.map(([label], row) =>
+    buildElement(
       "tr",
       {},
-      createElement("th", { scope: "row", textContent: label }),
-      ...header.slice(1).map((_, at) => cell(row, at + 1)),
+      buildElement("th", { scope: "row" }, label),
+      header.slice(1).map((_, at) => cell(row, at + 1)),
     ),
   );
-  return scrollRegion(
-    title,
-    createElement(
-      "table",
-      { className: "barred" },
-      createElement("thead", {}, head),
-      createElement("tbody", {}, ...body),
-    ),
-  );
+  const table = buildElement("table", { class: series.length > 0 && "barred" });
+  table.append(buildElement("thead", {}, head), buildElement("tbody", {}, body));
+  return buildElement("div", { class: "scroll", tabindex: 0, role: "region", "aria-label": title }, table);
 }
 
 /**
@@ -237,7 +180,7 @@ function renderInlineBar(fraction) {
  */
 export function renderClaims(all, variants, studentPredictions = []) {
   const names = [...new Set(all.map(({ name }) => name))];
-  const block = createElement("div", { className: "claims" }, renderClaimsLegend(studentPredictions.length > 0));
+  const block = buildElement("div", { class: "claims" }, renderClaimsLegend(studentPredictions.length > 0));
   for (const name of names) {
     const group = all.filter((claim) => claim.name === name);
     const unit = group[0].unit;
@@ -262,12 +205,7 @@ export function renderClaims(all, variants, studentPredictions = []) {
         ),
     );
     block.append(
-      createElement(
-        "section",
-        { className: "claim" },
-        createElement("h4", { textContent: group[0].statement ?? name }),
-        ...lines,
-      ),
+      buildElement("section", { class: "claim" }, buildElement("h4", {}, group[0].statement ?? name), lines),
     );
   }
   return block;
@@ -276,11 +214,8 @@ export function renderClaims(all, variants, studentPredictions = []) {
 /** @param {boolean} hasStudentPredictions */
 function renderClaimsLegend(hasStudentPredictions) {
   /** @param {...SVGElement} content */
-  const symbol = (...content) => {
-    const svg = createSvgElement("svg", { class: "sign", viewBox: "0 0 24 14", "aria-hidden": "true" });
-    svg.append(...content);
-    return svg;
-  };
+  const symbol = (...content) =>
+    createSvgElement("svg", { class: "sign", viewBox: "0 0 24 14", "aria-hidden": "true" }, ...content);
   const items = [
     [
       symbol(
@@ -294,10 +229,10 @@ function renderClaimsLegend(hasStudentPredictions) {
   if (hasStudentPredictions) {
     items.push([symbol(createSvgElement("path", { class: "own", d: "M12 1 18 7 12 13 6 7z" })), "your prediction"]);
   }
-  return createElement(
+  return buildElement(
     "ul",
-    { className: "legend" },
-    ...items.map(([svg, text]) => createElement("li", {}, svg, ` ${text}`)),
+    { class: "legend" },
+    items.map(([svg, text]) => buildElement("li", {}, svg, ` ${text}`)),
   );
 }
 
@@ -335,15 +270,12 @@ function renderClaimRow(claim, variant, max, prediction) {
 
   const found = measured === null ? "nothing was measured" : `measured ${format(measured)}`;
   const text = `predicted ${format(predicted)}, ${found}${prediction ? `, you predicted ${formatQuantity(prediction.value, unit)}` : ""}`;
-  const verdict = createElement("b", {
-    className: holds ? "good" : "bad",
-    textContent: holds ? "holds" : "does not hold",
-  });
-  return createElement(
+  const verdict = buildElement("b", { class: holds ? "good" : "bad" }, holds ? "holds" : "does not hold");
+  return buildElement(
     "div",
-    { className: `variant${variant.naive ? " naive" : ""}` },
-    createElement("p", {}, createElement("b", { textContent: variant.name }), `: ${text} \u2013 `, verdict),
+    { class: `variant${variant.naive ? " naive" : ""}` },
+    buildElement("p", {}, buildElement("b", {}, variant.name), `: ${text} \u2013 `, verdict),
     svg,
-    createElement("p", { className: "faint", textContent: explanation }),
+    buildElement("p", { class: "faint" }, explanation),
   );
 }

@@ -1,5 +1,5 @@
 // Chart of a run's requests: latency and offered load over time, and the waterfall of the selected request.
-import { createElement, createSvgElement } from "#viewer/elements.mjs";
+import { buildElement, createSvgElement } from "#viewer/elements.mjs";
 import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "#viewer/waterfall.mjs";
 
 /** @import { VariantRunView } from "#json" */
@@ -38,12 +38,11 @@ const LOAD_PLOT_HEIGHT = 70;
 export function renderRequestChart(run, until) {
   const all = decodeRequests(run.spans);
   const svg = createSvgElement("svg", { class: "requests", role: "img" });
-  const details = createElement("div", { className: "life" });
-  details.setAttribute("aria-live", "polite");
-  const container = createElement("div", { className: "follow" });
+  const details = buildElement("div", { class: "life", "aria-live": "polite" });
+  const container = buildElement("div", { class: "follow" });
 
   let selected = slowest(all);
-  const number = createElement("input", {
+  const number = buildElement("input", {
     type: "number",
     min: "1",
     max: String(all.length),
@@ -64,11 +63,11 @@ export function renderRequestChart(run, until) {
    * @param {() => number} getIndex
    */
   const button = (text, getIndex) =>
-    createElement("button", { type: "button", textContent: text, onclick: () => select(getIndex()) });
-  const controls = createElement(
+    buildElement("button", { type: "button", onclick: () => select(getIndex()) }, text);
+  const controls = buildElement(
     "p",
-    { className: "row" },
-    createElement("label", {}, "Request ", number, ` of ${all.length}`),
+    { class: "row" },
+    buildElement("label", {}, "Request ", number, ` of ${all.length}`),
     button("Earlier", () => selected - 1),
     button("Later", () => selected + 1),
     button("Slowest", () => slowest(all)),
@@ -86,7 +85,7 @@ export function renderRequestChart(run, until) {
   };
   new ResizeObserver(draw).observe(svg);
 
-  container.append(createElement("h4", { textContent: `${run.name}: ${run.description}` }), svg, controls, details);
+  container.append(buildElement("h4", {}, `${run.name}: ${run.description}`), svg, controls, details);
   if (all.length > 0) select(selected);
   return container;
 }

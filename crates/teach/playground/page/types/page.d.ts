@@ -9,14 +9,9 @@ import type {
   RunResponse,
   SiteConfig,
 } from "#json";
-import type { Player } from "#viewer/playback.mjs";
-import type { Overview } from "#viewer/types/cluster.d.ts";
 import type { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts";
-import type { MenuAction } from "#viewer/types/dom.d.ts";
 import type { Run } from "#viewer/types/model.d.ts";
 import type { RaftPosition } from "#viewer/types/raft.d.ts";
-import type { View } from "#viewer/view.mjs";
-import type { Headline } from "../headline.mjs";
 import type { CaseProgress, FaultFields, RunRequest, ScheduledFault } from "./engine.d.ts";
 
 /** A scenario and the user's edits. A field that was not edited is null. */
@@ -86,24 +81,12 @@ export interface DisplayOptions {
 }
 
 export interface RunPlayerOptions {
-  getActions(run: Run, target: DiagramTarget, ms: number): MenuAction[];
-  onBuy(client: number, key: number, ms: number): void;
-  onSeek(ms: number): void;
-}
-
-export interface RunPlayer {
-  view: View;
-  runs: Run[];
-  overview: Overview | null;
-  steps: Float64Array | null;
-  moments: number[];
-  player: Player;
-  headline: Headline;
-  buyAt(letter: string): void;
-  show(title: string, runs: Run[], options?: DisplayOptions): void;
-  showPlaceholder(title: string, sites: SiteConfig[], systems: string[], end: number, note: string): void;
-  step(direction: number): void;
-  seek(t: number): void;
+  /** Returns the actions on a node or link at the time `ms`. */
+  getActions(run: Run, target: DiagramTarget, ms: number): EditAction[];
+  /** Called when the user changes the run from the time `ms` on. */
+  onEdit(edit: ConfigEdit, ms: number): void;
+  /** Called whenever playback or seeking stops. */
+  onSeek(): void;
 }
 
 export type AdvanceCase = (progress: CaseProgress, focusId: string) => void;
@@ -135,6 +118,5 @@ export interface PlaygroundElements {
   run: HTMLButtonElement;
   scenario: HTMLSelectElement;
   seed: HTMLInputElement;
-  time: HTMLInputElement;
   whole: HTMLAnchorElement;
 }

@@ -12,6 +12,7 @@
 //! Each connection carries one request.
 
 mod engine_endpoint;
+pub(crate) mod first_class;
 mod static_files;
 
 pub use engine_endpoint::{Backend, MAX_CONCURRENT_LARGE_READS, QUEUED_PER_JOB, RequestQueue};
@@ -210,7 +211,11 @@ fn native_index() -> String {
 fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: Router) -> Router {
     let index = native_index();
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
-    let index = with_site_url(&index, site_url);
+    let mut index = with_site_url(&index, site_url);
+    if endpoint.audience == Audience::Students {
+        // The slides contain the answers on which the students vote.
+        index = index.replacen("id=\"first-class\"", "hidden", 1);
+    }
 
     let page = move || async move { text_response("text/html", index) };
     let mut router = Router::new()
@@ -221,7 +226,7 @@ fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: 
         let file = move || async move { text_response(media_type, text) };
         router = router.route(&format!("{prefix}{path}"), get(file));
     }
-    for (name, text) in html_page::SCRIPT_MODULES {
+    for &(name, text) in html_page::SCRIPT_MODULES {
         let module = move || async move { text_response("text/javascript", text) };
         router = router.route(&format!("{prefix}/page/{name}"), get(module));
     }

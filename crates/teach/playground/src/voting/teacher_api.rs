@@ -5,20 +5,20 @@ use crate::class::rejection::{Rejection, read_json};
 use crate::class::shared_class::{SharedClass, acknowledgement, to_json};
 use crate::class::state::{ClassState, Record};
 use crate::class::{CONNECTION_MODULE, Invitation};
+use crate::http_server::first_class::{self, SlidesError, slides_response};
 use crate::http_server::text_response;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{Uri, header};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
-use schism_report::html_page::escape_html;
-use schism_report::slides::{Deck, DeckError, Presentation};
+use schism_report::slides::{Deck, Presentation};
 use schism_run::System;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::spawn_blocking;
 
 const ENTRY_MODULE: &str = "#class/slides.mjs";
 const MODULES: [(&str, &str); 4] = [
@@ -40,17 +40,6 @@ struct SlidesEndpoint {
     deck: Arc<Deck>,
     /// The page. It is built on the first request, so that its simulations delay nothing else.
     html: Arc<OnceCell<String>>,
-}
-
-/// The reason why the slides cannot be shown.
-#[derive(Debug, thiserror::Error)]
-enum PageError {
-    #[error(transparent)]
-    Deck(#[from] DeckError),
-    #[error(transparent)]
-    Commit(#[from] Rejection),
-    #[error("a simulation panicked; see the server's terminal for details")]
-    Panic(#[from] JoinError),
 }
 
 #[derive(Serialize)]
@@ -76,6 +65,7 @@ pub(crate) fn router(shared: &Arc<SharedClass>, deck: Deck, invitation: &Invitat
     let serve_invitation = move || async move { text_response("application/json", invitation) };
 
     Router::new()
+        .route(first_class::PATH, get(Redirect::temporary("/class")))
         .route("/class", get(serve_page))
         .route("/class/invitation", get(serve_invitation))
         .route("/class/news", get(poll_updates))
@@ -88,15 +78,12 @@ pub(crate) fn router(shared: &Arc<SharedClass>, deck: Deck, invitation: &Invitat
         })
 }
 
-async fn serve_page(State(endpoint): State<SlidesEndpoint>) -> Result<Response, PageError> {
+async fn serve_page(State(endpoint): State<SlidesEndpoint>) -> Result<Response, SlidesError> {
     let html = endpoint.html.get_or_try_init(|| build_page(&endpoint)).await?;
-
-    // The page declares the rest of its policy.
-    let headers = [(header::CONTENT_SECURITY_POLICY, "frame-ancestors 'none'")];
-    Ok((headers, text_response("text/html", html.clone())).into_response())
+    Ok(slides_response(html))
 }
 
-async fn build_page(endpoint: &SlidesEndpoint) -> Result<String, PageError> {
+async fn build_page(endpoint: &SlidesEndpoint) -> Result<String, SlidesError> {
     let deck = Arc::clone(&endpoint.deck);
     let presentation = spawn_blocking(move || deck.present(&System::all(), deck.seed())).await??;
 
@@ -119,14 +106,6 @@ fn questions_of(presentation: &Presentation) -> Questions {
         questions.insert(number, asked);
     }
     questions
-}
-
-impl IntoResponse for PageError {
-    fn into_response(self) -> Response {
-        let lines: Vec<String> = self.to_string().lines().map(escape_html).collect();
-        let html = include_str!("../../page/class/slides_error.html").replace("{{error}}", &lines.join("\n"));
-        (StatusCode::INTERNAL_SERVER_ERROR, text_response("text/html", html)).into_response()
-    }
 }
 
 async fn poll_updates(State(SlidesEndpoint { shared, .. }): State<SlidesEndpoint>, uri: Uri) -> Response {

@@ -2,12 +2,13 @@
 import { describeStep, drawFrame } from "#slides/frame.mjs";
 import { choiceLetter } from "#slides/presentation.mjs";
 import { buildElement } from "#viewer/elements.mjs";
+import { PlayerBar } from "#viewer/player_bar.mjs";
 import { renderShape, toMarkup } from "#viewer/svg_tree.mjs";
 
 /** @import { SlidePlayer } from "#slides/player.mjs" */
 /** @import { Step } from "#slides/types.d.ts" */
 /** @import { Shape } from "#viewer/types/dom.d.ts" */
-/** @typedef {{ label: string, keys: string[], run: () => void }} Command */
+/** @typedef {{ label: string, key?: string, run: () => void }} Command */
 
 /** The time for which the buttons stay visible after the pointer has moved. */
 const CONTROLS_VISIBLE_MS = 2000;
@@ -32,60 +33,54 @@ export function setUpPage(player) {
  * @param {{ draw: () => Shape, describe: () => string, extraCommands?: Command[] }} screen
  */
 export function setUpControls(player, { draw, describe, extraCommands = [] }) {
-  player.addEventListener("frame", () => renderShape(document.getElementById("frame"), draw()));
-  player.addEventListener("stop", () => {
-    document.getElementById("announcement").textContent = describe();
+  const next = () => player.next();
+  const back = () => player.back();
+  const bar = new PlayerBar(document.getElementById("controls"), {
+    back,
+    next,
+    toggle: () => player.toggle(),
+    // Some remotes send these keys.
+    keys: { " ": next, ArrowDown: next, ArrowUp: back },
   });
+  showWhilePointerMoves(bar.element);
 
-  const openNotes = setUpNotes(player, (event) => handleKey(event, commands));
   const print = setUpHandout(player.steps);
   /** @type {Command[]} */
   const commands = [
-    { label: "Back", keys: ["arrowleft", "arrowup", "pageup"], run: () => player.back() },
-    { label: "Next", keys: ["arrowright", "arrowdown", "pagedown", " "], run: () => player.next() },
-    { label: "Notes", keys: ["n"], run: openNotes },
-    { label: "Full screen", keys: ["f"], run: toggleFullScreen },
-    { label: "Save as SVG", keys: ["s"], run: () => saveFrame(player) },
-    { label: "Print questions", keys: [], run: () => print("question") },
-    { label: "Print answers", keys: [], run: () => print("result") },
+    { label: "Notes", key: "n", run: setUpNotes(player, (event) => bar.handleKey(event)) },
+    { label: "Full screen", key: "f", run: toggleFullScreen },
+    { label: "Save as SVG", key: "s", run: () => saveFrame(player) },
+    { label: "Print questions", run: () => print("question") },
+    { label: "Print answers", run: () => print("result") },
     ...extraCommands,
   ];
-  addEventListener("keydown", (event) => handleKey(event, commands));
-  setUpButtons(commands);
-}
-
-/**
- * Runs the command of a key, whichever element has the focus. Enter still presses a button.
- * @param {KeyboardEvent} event
- * @param {Command[]} commands
- */
-function handleKey(event, commands) {
-  if (event.altKey || event.ctrlKey || event.metaKey) return;
-  const command = commands.find(({ keys }) => keys.includes(event.key.toLowerCase()));
-  if (!command) return;
-
-  event.preventDefault();
-  // A button with the focus would keep the controls over the narration.
-  if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
-  // A key that is held down would reveal the following answers.
-  if (!event.repeat) command.run();
-}
-
-/** @param {Command[]} commands */
-function setUpButtons(commands) {
-  const controls = document.getElementById("controls");
-  for (const { label, run } of commands) {
-    controls.append(buildElement("button", { type: "button", onclick: run }, label));
+  for (const { label, key, run } of commands) {
+    bar.element.append(buildElement("button", { type: "button", onclick: run }, label));
+    if (key) bar.keys[key] = run;
   }
 
+  player.addEventListener("toggle", () => bar.showPlaying(player.isPlaying));
+  player.addEventListener("frame", () => {
+    renderShape(document.getElementById("frame"), draw());
+    bar.play.disabled = player.step.phase === "question";
+  });
+  player.addEventListener("stop", () => {
+    document.getElementById("announcement").textContent = describe();
+  });
+}
+
+/** @param {HTMLElement} controls */
+function showWhilePointerMoves(controls) {
   let timer = 0;
+  const hide = () => controls.classList.remove("shown");
   const show = () => {
     controls.classList.add("shown");
     clearTimeout(timer);
-    timer = setTimeout(() => controls.classList.remove("shown"), CONTROLS_VISIBLE_MS);
+    timer = setTimeout(hide, CONTROLS_VISIBLE_MS);
   };
   addEventListener("pointermove", show);
   addEventListener("pointerdown", show);
+  addEventListener("keydown", hide);
 }
 
 /** @param {Step} step */
@@ -146,10 +141,21 @@ function buildNotes({ slide }) {
   const answer = question && `Answer ${choiceLetter(question.answer)}: ${question.choices[question.answer]}`;
   return buildElement(
     "main",
-    { style: "margin: 1em; font: 1.2rem/1.4 sans-serif" },
+    { style: "margin: 1em; font: 1.2rem/1.4 Arial, sans-serif" },
     buildElement("h3", {}, `${slide.number}/${slide.total}. ${slide.heading}`),
     [answer, slide.text, slide.notes].filter(Boolean).map((text) => buildElement("p", {}, text)),
+    buildNotesTable(slide),
   );
+}
+
+/** @param {Step["slide"]} slide */
+function buildNotesTable({ notes_table: rows }) {
+  /** @type {(cells: string[], index: number) => HTMLElement} */
+  const buildRow = (cells, index) => {
+    const elements = cells.map((text) => buildElement(index ? "td" : "th", { style: "text-align: left" }, text));
+    return buildElement("tr", {}, elements);
+  };
+  return buildElement("table", { style: "font-size: 0.8em; border-spacing: 0.6em 0.2em" }, rows.map(buildRow));
 }
 
 /**
@@ -178,7 +184,7 @@ function setUpHandout(steps) {
 function buildHandoutPage(step) {
   const page = buildElement("section");
   renderShape(page, drawFrame(step));
-  if (step.phase === "result") page.append(buildElement("p", {}, step.slide.notes));
+  if (step.phase === "result") page.append(buildElement("p", {}, step.slide.notes), buildNotesTable(step.slide));
   return page;
 }
 

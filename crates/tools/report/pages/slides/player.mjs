@@ -1,13 +1,18 @@
 // The position in a presentation. Does not touch the DOM.
 import { paceSlide } from "#slides/pacing.mjs";
 import { stepsOf } from "#slides/presentation.mjs";
-import { isMotionAllowed } from "#viewer/playback.mjs";
+import { FrameLoop, isMotionAllowed } from "#viewer/playback.mjs";
 
 /** @import { Playhead, Slide } from "#slides/types.d.ts" */
 
-/** Moves through the steps of slides. Dispatches `frame` whenever the picture changes, and `stop` at each step. */
+/**
+ * Moves through the steps of slides. Dispatches `frame` whenever the picture changes, `stop` at each step, and `toggle`
+ * when it starts or stops playing.
+ */
 export class SlidePlayer extends EventTarget {
-  #animationRequest = 0;
+  #loop = new FrameLoop(() => this.dispatchEvent(new Event("toggle")));
+  /** The wall-clock time for which the current slide has played. */
+  #playedMs = 0;
 
   /** @param {Slide[]} slides */
   constructor(slides) {
@@ -23,6 +28,16 @@ export class SlidePlayer extends EventTarget {
 
   get step() {
     return this.steps[this.position];
+  }
+
+  get isPlaying() {
+    return this.#loop.isRunning;
+  }
+
+  /** Pauses or resumes a slide that is playing, or plays a result again. */
+  toggle() {
+    if (this.isPlaying) this.#loop.stop();
+    else if (this.step.phase === "result") this.#play();
   }
 
   /** Plays to the next step. If a slide is already playing, skips to its result. */
@@ -48,7 +63,8 @@ export class SlidePlayer extends EventTarget {
    * @param {number} position
    */
   stopAt(position) {
-    cancelAnimationFrame(this.#animationRequest);
+    this.#loop.stop();
+    this.#playedMs = 0;
     this.position = position;
     this.playhead = null;
 
@@ -58,17 +74,14 @@ export class SlidePlayer extends EventTarget {
 
   #play() {
     const playheadAt = paceSlide(this.step.slide);
-    const startedAt = performance.now();
-
-    const advance = () => {
-      this.playhead = playheadAt(performance.now() - startedAt);
-      if (!this.playhead) {
-        this.stopAt(this.position);
-        return;
-      }
-      this.dispatchEvent(new Event("frame"));
-      this.#animationRequest = requestAnimationFrame(advance);
+    /** @param {number} elapsedMs */
+    const advance = (elapsedMs) => {
+      this.#playedMs += elapsedMs;
+      this.playhead = playheadAt(this.#playedMs);
+      if (this.playhead) this.dispatchEvent(new Event("frame"));
+      else this.stopAt(this.position);
     };
-    advance();
+    this.#loop.start(advance);
+    advance(0);
   }
 }

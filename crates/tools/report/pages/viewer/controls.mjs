@@ -1,12 +1,11 @@
-// The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
+// The viewer's controls: search, filters, player and theme.
 import { lowerBound } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { formatClientOperation, formatCount, formatEvent, formatResult, formatSeconds } from "#viewer/format.mjs";
 import { isEventVisible } from "#viewer/inspector.mjs";
-import { Player } from "#viewer/playback.mjs";
+import { Playback } from "#viewer/playback.mjs";
 
 /** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
-/** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { SearchMatch, SelectOperation } from "#viewer/types/timeline.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
@@ -226,46 +225,47 @@ export function setUpFilters(view, runs) {
 }
 
 /**
- * Sets up the playback controls. Returns the `player` and two functions: `toggle` plays or pauses, and `step` seeks to
- * the next or previous visible event.
+ * Sets up the player, whose Back and Next move between the stops of the tour, and the viewer's own keys.
  * @param {View} view
  * @param {Run[]} runs
- * @param {Overview} overview
+ * @param {(index: number) => void} showStop
  */
-export function setUpPlayback(view, runs, overview) {
-  const play = document.getElementById("play");
-  const slider = /** @type {HTMLInputElement} */ (document.getElementById("time"));
-  const speedMenu = /** @type {HTMLSelectElement} */ (document.getElementById("speed"));
-  const status = document.getElementById("said");
-  slider.max = String(Math.ceil(view.end));
-
-  const player = new Player(view, overview, () => {
-    play.textContent = player.playing ? "Pause" : "Play";
-    play.setAttribute("aria-pressed", String(player.playing));
-  });
-  const toggle = () => player.toggle();
+export function setUpPlayer(view, runs, showStop) {
+  /** @param {number} index */
+  const goToStop = (index) => {
+    playback.stop();
+    showStop(index);
+  };
   /** @param {number} direction */
   const step = (direction) => {
-    const next = runs
-      .map((run) => adjacentEvent(run, view, direction))
-      .filter(Boolean)
-      .sort((a, b) => direction * (a.t - b.t))[0];
+    const events = runs.map((run) => adjacentEvent(run, view, direction)).filter(Boolean);
+    const [next] = events.sort((a, b) => direction * (a.t - b.t));
     if (!next) return;
-    view.go(next.t);
-    status.textContent = `${formatSeconds(next.t)} ${runs.length > 1 ? `${next.run.system}: ` : ""}${formatEvent(next.run, next.i)}`;
-  };
 
-  play.addEventListener("click", toggle);
-  speedMenu.addEventListener("change", () => view.set({ speed: speedMenu.value ? Number(speedMenu.value) : null }));
-  slider.addEventListener("input", () => view.go(Number(slider.value)));
-  document.getElementById("back").addEventListener("click", () => step(-1));
-  document.getElementById("forward").addEventListener("click", () => step(1));
-  view.onChange(() => {
-    slider.value = String(Math.round(view.t));
-    slider.setAttribute("aria-valuetext", formatSeconds(view.t));
-    document.getElementById("now").textContent = formatSeconds(view.t);
+    playback.seek(next.t);
+    const system = runs.length > 1 ? `${next.run.system}: ` : "";
+    document.getElementById("said").textContent = `${formatSeconds(next.t)} ${system}${formatEvent(next.run, next.i)}`;
+  };
+  const playback = new Playback(document.querySelector("footer"), {
+    back: () => goToStop(view.stop - 1),
+    next: () => goToStop((view.stop ?? -1) + 1),
+    step,
+    keys: {
+      ...Object.fromEntries(view.tour.map((_, index) => [index + 1, () => goToStop(index)])),
+      ...setUpViewCommands(view),
+    },
   });
-  return { toggle, step, player };
+
+  const showPosition = () => {
+    playback.bar.back.disabled = !view.stop;
+    playback.bar.next.disabled = (view.stop ?? -1) === view.tour.length - 1;
+  };
+  view.onChange(showPosition);
+  showPosition();
+
+  const speedMenu = /** @type {HTMLSelectElement} */ (document.getElementById("speed"));
+  speedMenu.onchange = () => view.set({ speed: Number(speedMenu.value) || null });
+  return playback;
 }
 
 /**
@@ -284,46 +284,28 @@ function adjacentEvent(run, view, direction) {
 }
 
 /**
- * Sets up the keyboard shortcuts.
+ * Connects the buttons above the timelines, and returns the commands by their keys.
  * @param {View} view
- * @param {ReturnType<typeof setUpPlayback>} playback
- * @param {{ go(index: number): void }} tour
  */
-export function setUpKeys(view, { toggle, step }, tour) {
-  const help = /** @type {HTMLDialogElement} */ (document.getElementById("help"));
-  /** @type {Record<string, () => void>} */
+function setUpViewCommands(view) {
   const keys = {
-    " ": toggle,
-    ArrowRight: () => step(1),
-    ArrowLeft: () => step(-1),
     "+": () => view.zoom(0.6),
     "=": () => view.zoom(0.6),
     "-": () => view.zoom(1 / 0.6),
+    0: () => view.show(0, view.end),
     a: () => view.pan(-0.15),
     d: () => view.pan(0.15),
-    0: () => view.show(0, view.end),
-    n: () => tour.go((view.stop ?? -1) + 1),
-    p: () => tour.go((view.stop ?? 1) - 1),
     h: () => document.getElementById("routine").click(),
     t: () => document.getElementById("theme").click(),
     "/": () => document.getElementById("search").focus(),
-    "?": () => help.showModal(),
+    "?": () => document.querySelector("dialog").showModal(),
     Escape: () => view.set({ operation: null, node: null, stop: null }),
   };
-
-  document.addEventListener("keydown", (event) => {
-    const target = /** @type {Element} */ (event.target);
-    const typing = target.closest("input:not([type=checkbox]), select, textarea, dialog[open]");
-    if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.key === " " && target.closest("button, summary, input")) return;
-
-    const number = /^[1-9]$/.test(event.key) ? Number(event.key) : null;
-    const act = number ? () => tour.go(number - 1) : keys[event.key];
-    if (!act) return;
-    event.preventDefault();
-    act();
-  });
-  document.getElementById("keys").addEventListener("click", () => help.showModal());
+  document.getElementById("in").onclick = keys["+"];
+  document.getElementById("out").onclick = keys["-"];
+  document.getElementById("all").onclick = keys[0];
+  document.getElementById("keys").onclick = keys["?"];
+  return keys;
 }
 
 /**

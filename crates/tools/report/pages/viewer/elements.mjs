@@ -19,20 +19,6 @@ export function createSvgElement(name, attributes = {}, ...children) {
 }
 
 /**
- * Creates an HTML element with the given properties and children.
- * @template {keyof HTMLElementTagNameMap} Tag
- * @param {Tag} name
- * @param {Partial<HTMLElementTagNameMap[Tag]>} [properties]
- * @param {...(Node | string)} children
- */
-export function createElement(name, properties = {}, ...children) {
-  const element = document.createElement(name);
-  Object.assign(element, properties);
-  element.append(...children);
-  return element;
-}
-
-/**
  * Creates an HTML element with attributes, `on*` listeners and children. Strings are inserted as text, not as markup.
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} name
@@ -57,17 +43,4 @@ export function buildElement(name, attributes = {}, ...children) {
     if (child !== null && child !== undefined) element.append(child);
   }
   return element;
-}
-
-/**
- * Returns the values of an element's custom CSS properties, by their names without `--`.
- * @template {string} Name
- * @param {HTMLElement} element
- * @param {readonly Name[]} names
- * @returns {Record<Name, string>}
- */
-export function readCustomProperties(element, names) {
-  const style = getComputedStyle(element);
-  const entries = names.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]);
-  return Object.fromEntries(entries);
 }

@@ -1,7 +1,9 @@
-// Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
+// The animation loop of all pages, and the playback of runs in simulated time.
 import { playbackSpeedAt, playbackStartTime } from "#viewer/playback_speed.mjs";
+import { PlayerBar } from "#viewer/player_bar.mjs";
 
 /** @import { Overview } from "#viewer/types/cluster.d.ts" */
+/** @import { PlayerOptions } from "#viewer/types/dom.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
 /** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */
@@ -16,95 +18,125 @@ const STILL_STEP_MS = 1000;
 /** Returns whether the user allows animation (`prefers-reduced-motion` is not set). */
 export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduce)").matches;
 
-/**
- * Playback controller for a view. Playback slows down at `highlights` and stops at `endTime`. Pressing play at
- * `endTime` rewinds first. `onToggle()` is called whenever playback starts or stops.
- */
-export class Player {
-  /**
-   * @param {View} view
-   * @param {Pick<Overview, "highlights" | "endTime">} overview
-   * @param {() => void} onToggle
-   */
-  constructor(view, { highlights, endTime }, onToggle) {
-    this.view = view;
-    this.highlights = highlights;
-    this.endTime = endTime;
+/** Calls a function on animation frames until it is stopped. */
+export class FrameLoop {
+  isRunning = false;
+  #request = 0;
+
+  /** @param {(isRunning: boolean) => void} onToggle */
+  constructor(onToggle) {
     this.onToggle = onToggle;
-    /** @type {number | null} */
-    this.last = null;
-    /** @type {number | null} The time at which this playback stops, in place of `endTime`. */
-    this.target = null;
-  }
-
-  get playing() {
-    return this.last !== null;
-  }
-
-  start() {
-    if (this.playing) return;
-    if (this.view.t === this.endTime) this.view.go(playbackStartTime(this.highlights));
-    else if (this.view.t >= this.view.end) this.view.go(this.view.from);
-    this.last = performance.now();
-    this.view.set({ playing: true });
-    this.onToggle();
-    requestAnimationFrame((now) => this.frame(now));
   }
 
   /**
-   * Plays until the time `target`.
-   * @param {number} target
+   * Calls `tick` with the wall-clock time since its previous call, whenever that is at least `intervalMs`.
+   * @param {(elapsedMs: number) => void} tick
+   * @param {number} [intervalMs]
    */
-  playTo(target) {
-    this.target = target;
-    this.start();
+  start(tick, intervalMs = 0) {
+    if (this.isRunning) return;
+
+    let previous = performance.now();
+    /** @param {number} now */
+    const onFrame = (now) => {
+      this.#request = requestAnimationFrame(onFrame);
+      if (now - previous < intervalMs) return;
+      tick(now - previous);
+      previous = now;
+    };
+    this.#request = requestAnimationFrame(onFrame);
+    this.isRunning = true;
+    this.onToggle(true);
   }
 
   stop() {
-    if (!this.playing) return;
+    if (!this.isRunning) return;
+    cancelAnimationFrame(this.#request);
+    this.isRunning = false;
+    this.onToggle(false);
+  }
+}
+
+/** Advances the time of a view, and shows it in a control bar. Call `load` first. */
+export class Playback {
+  /** @type {number | null} The time at which this playback stops, in place of the overview's end. */
+  target = null;
+  #loop = new FrameLoop((playing) => {
+    this.bar.showPlaying(playing);
+    this.view.set({ playing });
+  });
+
+  /**
+   * @param {HTMLElement} element The element of the bar.
+   * @param {Pick<PlayerOptions, "back" | "next" | "keys"> & Pick<PlayerOptions["axis"], "step">} commands
+   */
+  constructor(element, { step, ...commands }) {
+    this.bar = new PlayerBar(element, {
+      ...commands,
+      toggle: () => (this.#loop.isRunning ? this.stop() : this.start()),
+      axis: { step, seek: (t) => this.seek(t) },
+    });
+  }
+
+  /**
+   * Takes control of `view`. Playback slows down at the overview's highlights, and stops at its end.
+   * @param {View} view
+   * @param {Overview} overview
+   */
+  load(view, overview) {
+    this.stop();
+    this.view = view;
+    this.overview = overview;
+
+    const showTime = () => this.bar.showTime(view.t, view.t, view.end);
+    view.onChange(showTime);
+    showTime();
+  }
+
+  /**
+   * Plays until `target`, or else to the end. At the end, it rewinds first.
+   * @param {number | null} [target]
+   */
+  start(target = null) {
+    const { view, overview } = this;
+    if (view.t === overview.endTime) view.go(playbackStartTime(overview.highlights));
+    else if (view.t >= view.end) view.go(view.from);
+
+    this.target = target;
+    if (isMotionAllowed()) this.#loop.start((elapsedMs) => this.#advanceTo(this.#timeAfter(elapsedMs)));
+    else this.#loop.start(() => this.#advanceTo(this.#nextStillTime()), STILL_DURATION_MS);
+  }
+
+  stop() {
     this.target = null;
-    this.last = null;
-    this.view.set({ playing: false });
-    this.onToggle();
+    this.#loop.stop();
   }
 
-  toggle() {
-    if (this.playing) this.stop();
-    else this.start();
+  /** @param {number} t */
+  seek(t) {
+    this.stop();
+    this.view.go(t);
   }
 
-  /** @param {number} now */
-  frame(now) {
-    if (!this.playing) return;
-    const before = this.view.t;
-    if (isMotionAllowed()) this.move(Math.min(MAX_FRAME_MS, Math.max(0, now - this.last)), now);
-    else if (now - this.last >= STILL_DURATION_MS) this.skip(now);
-
-    const end = this.target ?? this.endTime;
-    const hasReachedEnd = before < end && this.view.t >= end;
-    if (hasReachedEnd) this.view.go(end);
-    if (hasReachedEnd || this.view.t >= this.view.end) this.stop();
-    else requestAnimationFrame((next) => this.frame(next));
-  }
-
-  /**
-   * @param {number} elapsed
-   * @param {number} now
-   */
-  move(elapsed, now) {
+  /** @param {number} t */
+  #advanceTo(t) {
     const { view } = this;
-    view.go(view.t + elapsed * (view.speed ?? playbackSpeedAt(this.highlights, view.t)));
-    this.last = now;
+    const end = this.target ?? this.overview.endTime;
+    const reachesEnd = view.t < end && t >= end;
+    view.go(reachesEnd ? end : t);
+    if (reachesEnd || view.t >= view.end) this.stop();
   }
 
-  /**
-   * Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible.
-   * @param {number} now
-   */
-  skip(now) {
-    const { view, highlights } = this;
-    const next = highlights.find(({ at }) => at >= view.t)?.at ?? Infinity;
-    view.go(Math.min(view.t + STILL_STEP_MS, next + STILL_STEP_MS / 10));
-    this.last = now;
+  /** @param {number} elapsedMs */
+  #timeAfter(elapsedMs) {
+    const { t, speed } = this.view;
+    return t + Math.min(MAX_FRAME_MS, elapsedMs) * (speed ?? playbackSpeedAt(this.overview.highlights, t));
+  }
+
+  /** A still frame is just after the next highlight, so that its effect is visible. */
+  #nextStillTime() {
+    const { t } = this.view;
+    const next = this.overview.highlights.find(({ at }) => at >= t)?.at ?? Infinity;
+    return Math.min(t + STILL_STEP_MS, next + STILL_STEP_MS / 10);
   }
 }

@@ -1,5 +1,5 @@
 // Draws the spans of one request as a waterfall chart. The spans are computed in Rust.
-import { createElement, createSvgElement } from "#viewer/elements.mjs";
+import { buildElement, createSvgElement } from "#viewer/elements.mjs";
 
 /** @import { RequestSpanTable, SpanKind } from "#json" */
 /** @import { TracedRequest } from "#viewer/types/model.d.ts" */
@@ -72,23 +72,21 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
   const totals = timeByCategory(request);
   const result = request.served ? "was served" : "was not served";
   const end = request.ended === null ? "was still in flight at the end of the run" : result;
-  const heading = createElement(
+  const heading = buildElement(
     "p",
     {},
-    createElement("b", {
-      textContent: `${name}, issued at ${formatMicros(request.at)}, took ${formatMicros(latency)} and ${end}.`,
-    }),
+    buildElement("b", {}, `${name}, issued at ${formatMicros(request.at)}, took ${formatMicros(latency)} and ${end}.`),
   );
-  const sum = createElement(
+  const sum = buildElement(
     "ul",
-    { className: "sums" },
-    ...totals.map(([category, duration]) =>
-      createElement(
+    { class: "sums" },
+    totals.map(([category, duration]) =>
+      buildElement(
         "li",
         {},
         renderSwatch(category),
         ` ${SPAN_CATEGORIES[category]} `,
-        createElement("b", { textContent: formatMicros(duration) }),
+        buildElement("b", {}, formatMicros(duration)),
       ),
     ),
   );
@@ -118,12 +116,12 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
         height: 10,
       }),
     );
-    return createElement(
+    return buildElement(
       "li",
       {},
-      createElement("span", {}, renderSwatch(span.category), ` ${span.description}`),
+      buildElement("span", {}, renderSwatch(span.category), ` ${span.description}`),
       svg,
-      createElement("span", { className: "took", textContent: formatMicros(span.duration) }),
+      buildElement("span", { class: "took" }, formatMicros(span.duration)),
     );
   });
 
@@ -131,7 +129,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
     heading,
     stripe,
     sum,
-    createElement("ol", { className: "spans", tabIndex: 0, ariaLabel: "Spans of the request" }, ...rows),
+    buildElement("ol", { class: "spans", tabindex: 0, "aria-label": "Spans of the request" }, rows),
   ];
 }
 

@@ -17,6 +17,20 @@ export interface MenuAction {
   act(): void;
 }
 
+/** What the controls of a `PlayerBar` do. */
+export interface PlayerOptions {
+  back(): void;
+  next(): void;
+  /** Plays or pauses. */
+  toggle(): void;
+  /** Adds the slider and the time. `step` moves by one event, in the direction 1 or -1. */
+  axis?: { seek(position: number): void; step(direction: number): void };
+  /** The page's own keys, such as `Escape` or `h`. They take precedence over the bar's. */
+  keys?: Record<string, () => void>;
+  /** Distinguishes the IDs of the controls from those of another bar in the page. */
+  idPrefix?: string;
+}
+
 /** An SVG element as plain data. */
 export interface Shape {
   tag: keyof SVGElementTagNameMap;
