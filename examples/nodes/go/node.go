@@ -41,7 +41,6 @@ type RaftState struct {
 	SnapshotTerm  int            `json:"snapshot_term"`
 	NextIndex     map[string]int `json:"next_index"`
 	MatchIndex    map[string]int `json:"match_index"`
-	ElectionTimer string         `json:"election_timer"`
 }
 
 type event struct {

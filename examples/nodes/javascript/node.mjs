@@ -58,7 +58,7 @@ export class Node {
    * Registers a function that returns the node's Raft state as an object. It is called after every event.
    *
    * The keys are role, term and voted_for; log and commit_index once there is a log; snapshot_index and snapshot_term
-   * once it is compacted; and optionally next_index, match_index and election_timer. `log` lists the entries from index
+   * once it is compacted; and optionally next_index and match_index. `log` lists the entries from index
    * snapshot_index + 1, each [term, command] or an object with a `term`. Never modify an entry.
    */
   reportRaft = (getState) => (this.#raftState = getState);

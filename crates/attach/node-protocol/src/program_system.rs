@@ -104,7 +104,7 @@ pub fn instantiate_with_journal(system: System, settings: &RunSettings, journal:
     };
 
     let SystemInstance { cluster } =
-        NodesCluster::new(program, &Deployment::new(settings), Some(journal.clone())).into();
+        NodesCluster::new(program, settings, &Deployment::new(settings), Some(journal.clone())).into();
     RunTarget {
         name: program.name.clone(),
         cluster,
@@ -127,7 +127,9 @@ fn intern(program: NodeProgram) -> System {
     }
 
     let program: &'static NodeProgram = Box::leak(Box::new(program));
-    let factory = move |_: &RunSettings, deployment: &Deployment| NodesCluster::new(program, deployment, None).into();
+    let factory = move |settings: &RunSettings, deployment: &Deployment| {
+        NodesCluster::new(program, settings, deployment, None).into()
+    };
     let check_startup = move || program.check_startup();
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,

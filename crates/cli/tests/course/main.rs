@@ -3,6 +3,7 @@
 mod course;
 #[cfg(unix)]
 mod course_feedback;
+mod election_timers;
 #[path = "../cli/exit.rs"]
 mod exit;
 mod mutants;

@@ -34,6 +34,7 @@ fn message_names_the_mistake_and_the_solution_passes_the_same_trial() {
     for (step, trial, mutant, message) in [
         ("elections", "leader-lost", "campaigns_once", "no pending timer"),
         ("elections", "five-nodes", "vote_keeps_timer", "had granted a vote"),
+        ("elections", "late-votes", "stale_leader_resets_timer", "In a replay"),
         ("log", "traffic", "sends_whole_log", "bytes between nodes"),
         ("log", "divergent-logs", "keeps_entries_after_conflict", "but kept"),
         ("snapshots", "deposed", "old_round_confirms_read", "after the read"),
@@ -49,6 +50,21 @@ fn message_names_the_mistake_and_the_solution_passes_the_same_trial() {
         let row = first_failure(python_mutant(step, mutant).path(), step, &["--trial", trial]).expect(mutant);
         assert!(row["message"].to_string().contains(message), "{row}");
     }
+}
+
+#[test]
+fn candidate_must_follow_its_leader_whatever_heartbeats_are_called() {
+    let mutant = python_mutant("elections", "loser_stays_candidate");
+    for file in python_files(mutant.path()) {
+        let source = std::fs::read_to_string(&file).unwrap();
+        let renamed = source
+            .replace("type=\"heartbeat", "type=\"pulse")
+            .replace("on_heartbeat", "on_pulse");
+        std::fs::write(file, renamed).unwrap();
+    }
+
+    let row = first_failure(mutant.path(), "elections", &[]).unwrap();
+    assert!(row["message"].to_string().contains("had received everything"), "{row}");
 }
 
 #[test]

@@ -630,6 +630,20 @@ pub enum EventKind {
     VotersChanged,
     /// The node rewrote its journal without the obsolete records.
     JournalCompacted,
+    /// A replay of an external Raft program showed that copies of the message that it has just handled keep it from
+    /// timing out.
+    TimeoutPrevented {
+        /// The sender of the message.
+        leader: HostId,
+        /// The term in which the sender was leader.
+        leader_term: u64,
+        /// The time after which the node timed out without any messages.
+        #[serde(rename = "timeout_ns", with = "serde_nanos")]
+        timeout: Duration,
+        /// The time for which it did not time out while it received the copies.
+        #[serde(rename = "repeated_for_ns", with = "serde_nanos")]
+        repeated_for: Duration,
+    },
 }
 
 // For the other crates of the workspace.

@@ -107,6 +107,9 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::NewOutput { .. } => "prints a new kind of line",
         EventKind::ElectionTimer { after: None } => "stops its election timer",
         EventKind::ElectionTimer { after: Some(_) } => "sets its election timer to {after_ns:seconds}",
+        EventKind::TimeoutPrevented { .. } => {
+            "would not time out while {leader:host}, the leader of term {leader_term}, repeats this message"
+        }
         EventKind::Progress { .. } => "has nextIndex {next_index} and matchIndex {match_index} for {follower:host}",
         EventKind::Restored { upto: None } => "finds an empty state machine on disk",
         EventKind::Restored { upto: Some(_) } => {

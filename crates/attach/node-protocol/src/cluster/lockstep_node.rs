@@ -1,20 +1,21 @@
 //! The event loop of a lockstep node: sends events to the process one at a time and performs the resulting actions.
 
 use super::SharedState;
+use super::election_timer::ElectionTimer;
 use super::error::{EnvironmentError, NodeError, ProgramError};
 use super::event_journal::HandledEvent;
-use super::lockstep_process::LockstepChild;
+use super::lockstep_process::{LockstepChild, format_event};
 use super::message_router::Mailbox;
 use super::node_storage::{NodeStorage, StorageError};
+use super::node_timers::NodeTimers;
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
+use super::timeout_replay::{LiveProcess, Situation, StaleMessage, TimeoutReplay};
 use schism_sim::executor::host_task::RESTART_DELAY;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_sim::network::sim_network::MessageMeta;
-use schism_trace::time::LocalTime;
-use schism_trace::{EventKind, KeyScope, Role};
-use std::collections::BTreeMap;
+use schism_trace::{EventKind, HostId, KeyScope, Role};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +23,6 @@ use std::time::Duration;
 /// The maximum number of consecutive messages that a node may send to itself. Such messages take no simulated time, so
 /// without a limit they could starve other events.
 const MAX_SELF_SENDS: usize = 100_000;
-
-const MIN_SLEEP: Duration = Duration::from_micros(100);
 
 /// The `snapshot_entries` in `init` if the scenario has none.
 const DEFAULT_SNAPSHOT_ENTRIES: u64 = 100;
@@ -95,14 +94,6 @@ pub(crate) async fn run(cluster: Arc<SharedState>, host: Host, first_process: Re
     }
 }
 
-/// The time at which a timer fires.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct TimerDeadline {
-    due: LocalTime,
-    /// Breaks ties in the order in which the timers were set.
-    sequence: u64,
-}
-
 /// A running node process with its disk, mailbox and timers.
 struct RunningNode<'a> {
     cluster: &'a SharedState,
@@ -112,8 +103,9 @@ struct RunningNode<'a> {
     disk: NodeStorage<'a>,
     /// The total size of the keys and values on the disk, in bytes.
     saved_bytes: u64,
-    timers: BTreeMap<String, TimerDeadline>,
-    timers_set: u64,
+    timers: NodeTimers,
+    election_timer: ElectionTimer,
+    timeout_replay: TimeoutReplay,
     term: u64,
     raft: ReportedState,
     /// The number of consecutive messages from the node to itself.
@@ -139,8 +131,9 @@ async fn run_process(cluster: &SharedState, host: &Host, child: LockstepChild, m
         mailbox,
         disk,
         saved_bytes,
-        timers: BTreeMap::new(),
-        timers_set: 0,
+        timers: NodeTimers::default(),
+        election_timer: ElectionTimer::new(&cluster.deployment),
+        timeout_replay: TimeoutReplay::default(),
         term: 0,
         raft: ReportedState::default(),
         self_sends: 0,
@@ -152,14 +145,13 @@ async fn run_process(cluster: &SharedState, host: &Host, child: LockstepChild, m
 impl RunningNode<'_> {
     async fn event_loop(&mut self) -> Result<!, StopReason> {
         let init = self.init_event();
-        self.handle(&init, None).await?;
+        self.handle(&init, None, None).await?;
 
         loop {
-            if let Some(name) = self.expired_timer() {
-                self.timers.remove(&name);
+            if let Some(name) = self.timers.pop_expired(self.host.local_time()) {
                 self.self_sends = 0;
                 let event = self.format_event("timer", &format!(r#""timer":{}"#, json_string(&name)));
-                self.handle(&event, None).await?;
+                self.handle(&event, None, Some(&name)).await?;
             } else if let Some((meta, envelope)) = self.mailbox.pop() {
                 self.receive(meta, &envelope).await?;
             } else {
@@ -170,12 +162,10 @@ impl RunningNode<'_> {
 
     /// Waits until a message arrives or a timer may be due.
     async fn wait(&self) {
-        let Some(TimerDeadline { due, .. }) = self.timers.values().min() else {
+        let Some(remaining) = self.timers.next_sleep(self.host.local_time()) else {
             return self.mailbox.wait_for_message().await;
         };
 
-        // With clock drift, a very short sleep can round to zero and never advance time.
-        let remaining = (*due - self.host.local_time()).max(MIN_SLEEP);
         tokio::select! {
             biased;
             () = self.mailbox.wait_for_message() => {}
@@ -183,23 +173,9 @@ impl RunningNode<'_> {
         }
     }
 
-    /// Returns the name of the expired timer with the earliest deadline.
-    fn expired_timer(&self) -> Option<String> {
-        let now = self.host.local_time();
-        let (name, earliest) = self.timers.iter().min_by_key(|(_, deadline)| **deadline)?;
-        (earliest.due <= now).then(|| name.clone())
-    }
-
-    /// Formats an event line. Every event includes the node's clock reading and a random number.
+    /// Formats an event line with the node's clock reading and its next random number.
     fn format_event(&self, kind: &str, fields: &str) -> String {
-        let now_us = self.host.wall_time().as_micros();
-        // Use 53 bits so that every language can parse the number exactly.
-        let random = self.host.random() >> 11;
-        format!(
-            "{{\"event\":\"{kind}\",\"now_ms\":{}.{:03},\"random\":{random},{fields}}}\n",
-            now_us / 1000,
-            now_us % 1000
-        )
+        format_event(kind, self.host.wall_time(), self.host.random(), fields)
     }
 
     /// Formats the first event of a process, with the node names, the saved data, the timing and the settings.
@@ -244,12 +220,69 @@ impl RunningNode<'_> {
             }
         }
 
+        let stale = meta.as_ref().and_then(|meta| self.as_stale(meta.from, envelope));
+        let role = stale.as_ref().and_then(|_| self.raft.role.clone());
+        let timers_set = self.timers.set_count();
+
         let event = self.format_event("message", &json_members(envelope));
-        self.handle(&event, meta.as_ref()).await
+        self.handle(&event, meta.as_ref(), None).await?;
+
+        if let Some(stale) = stale
+            && let Some(role) = role
+        {
+            let situation = Situation {
+                role,
+                message_type: envelope.header.kind.clone(),
+                has_set_timer: self.timers.set_count() > timers_set,
+            };
+            self.measure_timeout(&stale, situation).map_err(NodeError::from)?;
+        }
+        Ok(())
     }
 
-    /// Sends an event to the process and performs the resulting actions in order.
-    async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
+    /// Returns the message if it comes from the leader of an earlier term, and the scenario checks the reaction to it.
+    fn as_stale<'a>(&self, from: HostId, envelope: &'a Envelope) -> Option<StaleMessage<'a>> {
+        let leader_term = envelope.leader_term?;
+        // If the sender has been elected again, the node does hear from its current leader.
+        if !self.cluster.requires_raft_state || leader_term >= self.term || self.cluster.has_led(from, self.term) {
+            return None;
+        }
+
+        Some(StaleMessage {
+            envelope,
+            leader: from,
+            leader_term,
+        })
+    }
+
+    /// Records in the trace if the message that the node has just handled keeps it from timing out.
+    fn measure_timeout(&mut self, message: &StaleMessage, situation: Situation) -> Result<(), EnvironmentError> {
+        // A node that has adopted the sender's term breaks another rule.
+        let is_still_stale = message.leader_term < self.term;
+        if !is_still_stale || !self.raft.may_campaign() || !self.timeout_replay.claim(situation) {
+            return Ok(());
+        }
+
+        let self_messages = self.mailbox.local_messages();
+        let live = LiveProcess {
+            cluster: self.cluster,
+            host: self.host,
+            term: self.term,
+            timers: &self.timers,
+            self_messages: self_messages.iter().map(|envelope| json_members(envelope)).collect(),
+        };
+        if let Some(event) = self.timeout_replay.measure(&live, message)? {
+            self.host.record(event);
+        }
+        Ok(())
+    }
+
+    /// Sends an event to the process and performs the resulting actions in order. `meta` identifies a message that has
+    /// arrived over the network, and `timer` a timer that has expired.
+    async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>, timer: Option<&str>) -> Result<(), StopReason> {
+        if self.cluster.requires_raft_state {
+            self.timeout_replay.record(event);
+        }
         if let Some(journal) = &self.cluster.journal {
             journal.begin(self.host, event);
         }
@@ -261,6 +294,7 @@ impl RunningNode<'_> {
         self.update_journal(|handled| handled.output = text);
 
         // The program changed its state before any of the actions took place.
+        let old_term = self.term;
         let mut deferred_commit = Vec::new();
         for report in reports {
             self.record_and_clear(&mut deferred_commit);
@@ -271,6 +305,13 @@ impl RunningNode<'_> {
             handled.state = logs.get(&self.host.id()).and_then(|log| self.raft.summarize(log));
         });
 
+        if let Some(timer) = timer
+            && self.term > old_term
+            && self.raft.parsed_role() == Some(Role::Candidate)
+        {
+            self.election_timer.confirm(timer);
+        }
+
         // A commit is recorded after the syncs that precede the first message.
         for action in actions {
             if matches!(action, NodeAction::Send(_)) {
@@ -279,7 +320,7 @@ impl RunningNode<'_> {
             self.perform(action, meta).await?;
         }
         self.record_and_clear(&mut deferred_commit);
-        self.update_journal(|handled| handled.timers = Some(self.timers.keys().cloned().collect()));
+        self.update_journal(|handled| handled.timers = Some(self.timers.names()));
         Ok(())
     }
 
@@ -298,6 +339,7 @@ impl RunningNode<'_> {
                     host: self.host,
                     mailbox: self.mailbox,
                     term: self.term,
+                    is_leader: self.raft.parsed_role() == Some(Role::Leader),
                 };
                 outbox.send(message, meta)?;
             }
@@ -392,22 +434,10 @@ impl RunningNode<'_> {
     }
 
     fn set_timer(&mut self, name: String, after: Option<Duration>) {
-        if self.raft.election_timer.as_ref() == Some(&name) {
-            self.host.record(EventKind::ElectionTimer { after });
+        let may_campaign = self.raft.may_campaign();
+        if let Some(event) = self.election_timer.observe(&name, after, may_campaign, &self.timers) {
+            self.host.record(event);
         }
-        let Some(after) = after else {
-            self.timers.remove(&name);
-            return;
-        };
-
-        // A 0 ms timer fires in the next step. Otherwise, a node that keeps resetting such a timer would keep simulated
-        // time from advancing.
-        let delay = after.max(Duration::from_nanos(1));
-        self.timers_set += 1;
-        let deadline = TimerDeadline {
-            due: self.host.local_time() + delay,
-            sequence: self.timers_set,
-        };
-        self.timers.insert(name, deadline);
+        self.timers.set(name, after, self.host.local_time());
     }
 }

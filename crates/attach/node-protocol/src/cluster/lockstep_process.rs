@@ -11,7 +11,7 @@ use super::output_parser::{self, NodeOutput};
 use super::process_group::ProcessGroup;
 use super::stderr_capture::{ProcessExit, StderrCapture};
 use schism_sim::host::lock;
-use schism_trace::time::DurationExt;
+use schism_trace::time::{DurationExt, WallTime};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -49,6 +49,18 @@ pub fn response_timeout() -> Result<Duration, InvalidTimeoutError> {
         Some(seconds @ 1..=86_400) => Ok(Duration::from_secs(seconds)),
         _ => Err(InvalidTimeoutError),
     }
+}
+
+/// Formats an event line. Every event includes the node's clock reading and a random number.
+pub(crate) fn format_event(kind: &str, now: WallTime, random: u64, fields: &str) -> String {
+    let now_us = now.as_micros();
+    // Use 53 bits so that every language can parse the number exactly.
+    let random = random >> 11;
+    format!(
+        "{{\"event\":\"{kind}\",\"now_ms\":{}.{:03},\"random\":{random},{fields}}}\n",
+        now_us / 1000,
+        now_us % 1000
+    )
 }
 
 /// A running lockstep node process, which is killed on drop.

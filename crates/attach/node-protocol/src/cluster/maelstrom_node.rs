@@ -199,6 +199,7 @@ impl MaelstromNode<'_> {
                 dest: message.to,
                 body: message.body,
                 header: message.header,
+                leader_term: None,
             };
             let response = cluster.router.handle_service_request(host.sim_state(), &request);
             mailbox.push_local(response);
@@ -212,6 +213,7 @@ impl MaelstromNode<'_> {
             host,
             mailbox,
             term: 0,
+            is_leader: false,
         };
         outbox.send(message, cause)
     }

@@ -68,6 +68,13 @@ impl Mailbox {
         queue.remove(index)
     }
 
+    /// Returns the queued messages that did not arrive over the network, oldest first.
+    pub(crate) fn local_messages(&self) -> Vec<Arc<Envelope>> {
+        let queue = lock(&self.queue);
+        let local = queue.iter().filter(|(meta, _)| meta.is_none());
+        local.map(|(_, envelope)| envelope.clone()).collect()
+    }
+
     /// Appends a message that does not pass through the network, such as one that the node sent to itself.
     pub(crate) fn push_local(&self, envelope: Envelope) {
         lock(&self.queue).push_back((None, Arc::new(envelope)));

@@ -3,10 +3,12 @@
 //! * [`node_program`]: the program that the nodes run, and the service that it implements.
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that uses the lockstep protocol.
 //! * `maelstrom_node`, `maelstrom_process`: the same for a node written for Maelstrom.
-//! * `node_storage`: the values that a lockstep node has saved on its disk.
+//! * `node_storage`, `node_timers`: the values that a lockstep node has saved on its disk, and its pending timers.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
 //! * `error`, `abbreviation`: the failures of a node process, and excerpts of its output for their messages.
 //! * `raft_report`: the Raft state that a node reports.
+//! * `election_timer`: infers a Raft node's election timer for the HTML report.
+//! * `timeout_replay`: measures whether a stale leader keeps a Raft node from timing out.
 //! * `event_journal`: the events that nodes have handled, for explaining a failure.
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
@@ -19,6 +21,7 @@ pub(crate) mod abbreviation;
 pub(crate) mod call_messages;
 mod client_requests;
 mod determinism_check;
+mod election_timer;
 pub(crate) mod error;
 pub(crate) mod event_journal;
 mod interruptible_pipe;
@@ -31,6 +34,7 @@ mod maelstrom_services;
 mod message_router;
 pub(crate) mod node_program;
 mod node_storage;
+mod node_timers;
 #[cfg(unix)]
 mod orphan_guard;
 mod outbox;
@@ -39,6 +43,7 @@ pub(crate) mod process_group;
 mod raft_report;
 mod response_error;
 mod stderr_capture;
+mod timeout_replay;
 
 use crate::workloads;
 use client_requests::RequestTracker;
@@ -57,6 +62,7 @@ use schism_run::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, PromisedAvailability,
     PromisedConsistency, RoleNames, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
+use schism_scenario::RunSettings;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_trace::HostId;
@@ -79,6 +85,8 @@ pub(crate) struct SharedState {
     pub program: &'static NodeProgram,
     /// The deployment parameters passed to the nodes.
     pub deployment: Deployment,
+    /// Whether the scenario requires the nodes to report their Raft state, and to follow all of its rules.
+    pub requires_raft_state: bool,
     /// The router that holds delivered messages and pending client requests.
     pub router: Arc<MessageRouter>,
     requests: RequestTracker,
@@ -102,12 +110,14 @@ impl NodesCluster {
     /// Creates a cluster whose nodes run `program`.
     pub(crate) fn new(
         program: &'static NodeProgram,
+        settings: &RunSettings,
         deployment: &Deployment,
         journal: Option<EventJournal>,
     ) -> NodesCluster {
         let shared = SharedState {
             program,
             deployment: deployment.clone(),
+            requires_raft_state: settings.requires_raft_state,
             router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
             requests: RequestTracker::new(workloads::find_messages(program.service)),
             leaders: Mutex::default(),
@@ -156,6 +166,12 @@ impl SharedState {
         if name.eq_ignore_ascii_case(RoleNames::PrimaryAndBackup.leader()) {
             *lock(&self.role_names) = RoleNames::PrimaryAndBackup;
         }
+    }
+
+    /// Returns whether `node` has reported being leader in `term`.
+    pub(crate) fn has_led(&self, node: HostId, term: u64) -> bool {
+        let leaders = lock(&self.leaders);
+        leaders.get(&term).is_some_and(|nodes| nodes.contains(&node))
     }
 
     /// Records that a process has started on `host`.

@@ -19,6 +19,8 @@ pub(crate) struct Outbox<'a> {
     pub mailbox: &'a Mailbox,
     /// The term that the node last reported.
     pub term: u64,
+    /// Whether it has reported the Raft state of a leader.
+    pub is_leader: bool,
 }
 
 impl Outbox<'_> {
@@ -71,11 +73,17 @@ impl Outbox<'_> {
             dest: to,
             body,
             header,
+            leader_term: None,
         })
     }
 
     /// Sends a message to another node or to a service.
-    fn send_to_peer(&self, to: HostId, envelope: Envelope, cause: Option<MessageId>) {
+    fn send_to_peer(&self, to: HostId, mut envelope: Envelope, cause: Option<MessageId>) {
+        let is_response = envelope.header.in_reply_to.is_some() || cause.is_some_and(|cause| cause.host == to);
+        if self.is_leader && !is_response {
+            envelope.leader_term = Some(self.term);
+        }
+
         let class = infer_message_kind(&envelope.header);
         let outgoing = OutgoingEnvelope {
             envelope,

@@ -95,6 +95,8 @@ pub(crate) struct Envelope {
     pub body: Box<RawValue>,
     /// The reserved fields of the body.
     pub header: BodyHeader,
+    /// The term in which the sender was leader, if it sent this message to another node and not as a response.
+    pub leader_term: Option<u64>,
 }
 
 impl Envelope {
@@ -104,6 +106,7 @@ impl Envelope {
             dest: dest.into(),
             body: to_raw_value(body).expect("a `Value` is valid JSON"),
             header: BodyHeader::from_body(body),
+            leader_term: None,
         }
     }
 }

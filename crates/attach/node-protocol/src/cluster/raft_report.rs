@@ -6,6 +6,7 @@ use super::abbreviation::abbreviate;
 use super::event_journal::{RaftSummary, RejectedChange};
 use schism_checks::CheckName;
 use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -83,10 +84,17 @@ pub(crate) struct RaftReport {
     commit_index: Option<u64>,
     next_index: Option<BTreeMap<String, u64>>,
     match_index: Option<BTreeMap<String, u64>>,
-    election_timer: Option<String>,
+    /// Earlier versions of the libraries send the name of a timer, which is ignored.
+    #[serde(rename = "election_timer")]
+    _election_timer: Option<IgnoredAny>,
 }
 
 impl RaftReport {
+    /// Returns the term, unless it is unchanged.
+    pub(crate) fn term(&self) -> Option<u64> {
+        self.term
+    }
+
     /// Returns the snapshot that the node has after this report.
     fn snapshot(&self, previous: SnapshotEnd) -> Result<SnapshotEnd, ReportError> {
         let index = self.snapshot_index.unwrap_or(previous.index);
@@ -346,8 +354,6 @@ impl TryFrom<Value> for Entry {
 pub(crate) struct ReportedState {
     /// The role as the program names it, or `None` before the first report.
     pub role: Option<String>,
-    /// The name of the election timer.
-    pub election_timer: Option<String>,
     term: u64,
     voted_for: Option<HostId>,
     commit_index: u64,
@@ -468,11 +474,21 @@ impl ReportedState {
         }
     }
 
-    fn is_leader(&self) -> bool {
-        self.role.as_deref().map(parse_role) == Some(Role::Leader)
+    /// Returns the role, or `None` before the first report.
+    pub(crate) fn parsed_role(&self) -> Option<Role> {
+        self.role.as_deref().map(parse_role)
     }
 
-    /// Takes the term, role, vote and election timer from a report, and returns the events for their changes.
+    fn is_leader(&self) -> bool {
+        self.parsed_role() == Some(Role::Leader)
+    }
+
+    /// Returns whether the node has reported that it is a follower or candidate.
+    pub(crate) fn may_campaign(&self) -> bool {
+        self.role.is_some() && !self.is_leader()
+    }
+
+    /// Takes the term, role and vote from a report, and returns the events for their changes.
     fn update_election_state(
         &mut self,
         report: &mut RaftReport,
@@ -507,9 +523,6 @@ impl ReportedState {
         self.term = report.term.unwrap_or(self.term);
         if let Some(role) = report.role.take() {
             self.role = Some(role);
-        }
-        if let Some(timer) = report.election_timer.take() {
-            self.election_timer = Some(timer);
         }
         if let Some(candidate) = report.voted_for.take() {
             self.voted_for = match candidate {
@@ -619,6 +632,7 @@ mod tests {
         // 2.
         for (report, expected) in [
             (START, ""),
+            (r#"{"election_timer":"election"}"#, ""),
             // A vote is summarized as term/candidate. The role is recorded again in each term.
             (r#"{"term":3,"voted_for":"n2"}"#, "vote 3/2, Follower"),
             // Entry 2 is unchanged, and entry 3 is replaced.

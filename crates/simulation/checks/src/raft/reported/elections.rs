@@ -2,8 +2,9 @@
 
 use super::{Observations, Rule};
 use crate::raft::{LeaderId, ReplicaSet};
-use crate::{CheckName, Finding, Violation};
+use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, Role};
+use std::time::Duration;
 
 const TERM_INCREASES: Rule = Rule {
     check: CheckName::Monotonic,
@@ -31,6 +32,11 @@ const UP_TO_DATE: Rule = Rule {
     check: CheckName::LeaderCompleteness,
     text: "a node votes only for a candidate whose log is at least as up to date as its own: the later last term \
            wins, and the longer log only if these are equal (Raft paper, section 5.4.1)",
+};
+const IGNORE_STALE_LEADER: Rule = Rule {
+    check: CheckName::ElectionSafety,
+    text: "a node restarts its election timer when it hears from the current leader, but not for a leader of an earlier \
+           term (Raft paper, figure 2)",
 };
 const PERSIST_VOTE: Rule = Rule {
     check: CheckName::Monotonic,
@@ -64,6 +70,21 @@ pub(super) fn check(event: &Event, before: &ReplicaSet, seen: &Observations) -> 
         EventKind::Send { .. } if node.leader_term.is_some() && node.outdated_rounds >= MAX_OUTDATED_ROUNDS => {
             let action = ElectionAction::IgnoredHigherTerm { term: node.term };
             STEP_DOWN.broken(event, &[], action)
+        }
+        EventKind::TimeoutPrevented {
+            leader,
+            leader_term,
+            timeout,
+            repeated_for,
+        } if leader_term < node.term => {
+            let action = ElectionAction::WaitedForStaleLeader {
+                term: node.term,
+                leader,
+                leader_term,
+                timeout: Seconds(timeout),
+                repeated_for: Seconds(repeated_for),
+            };
+            IGNORE_STALE_LEADER.broken(event, &[leader], action)
         }
         _ => None,
     }
@@ -198,6 +219,18 @@ enum ElectionAction {
     LoweredTerm { old: u64, term: u64 },
     #[error("was still leader of term {term} after repeated responses from a higher term")]
     IgnoredHigherTerm { term: u64 },
+    #[error(
+        "restarted its election timer in term {term} for a message from {leader}, the leader of term {leader_term}. In a \
+         replay from there, it timed out after {timeout} without messages, but not within {repeated_for} with copies of \
+         that message"
+    )]
+    WaitedForStaleLeader {
+        term: u64,
+        leader: HostId,
+        leader_term: u64,
+        timeout: Seconds<Duration>,
+        repeated_for: Seconds<Duration>,
+    },
     #[error(
         "restarted in term {term} with {}, although it had voted for {candidate} in term {promised_term}",
         describe_vote(*.vote)

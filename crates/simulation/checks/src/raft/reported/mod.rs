@@ -8,6 +8,7 @@
 //! The text of a rule states only what the trace contradicts. It does not guess which part of the program is the cause.
 
 mod elections;
+mod ignored_leader;
 mod observations;
 mod reactions;
 mod reads;
@@ -19,6 +20,7 @@ mod tests;
 use super::{Property, ReplicaSet, committed_immutable, leader_completeness, log_matching};
 use crate::history::History;
 use crate::{AnyFinding, CheckName, Finding, Seconds, Violation};
+use ignored_leader::IgnoredLeader;
 use observations::Observations;
 use reactions::Reactions;
 use schism_trace::kv::RequestId;
@@ -119,10 +121,12 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, options: ReportO
     let mut seen = Observations::new(trace);
     let mut invariants = invariants();
     let mut reactions = min_timeout.map(Reactions::new);
+    let mut ignored_leader = min_timeout.map(IgnoredLeader::new);
     let is_of_node = |event: &&Event| (1..=trace.nodes).contains(&event.host.index());
     for event in trace.events.iter().filter(is_of_node) {
         let violation = check_completeness(event, &seen, &write_starts, is_required)
             .or_else(|| reactions.as_mut()?.observe(event, &seen))
+            .or_else(|| ignored_leader.as_mut()?.observe(event, &seen))
             .or_else(|| elections::check(event, &cluster, &seen))
             .or_else(|| snapshots::check(event, &cluster, &seen))
             .or_else(|| replication::check(event, &cluster, &seen));

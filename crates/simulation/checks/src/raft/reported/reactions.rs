@@ -53,8 +53,6 @@ struct RecentEvents {
     delivery: Option<Event>,
     voted_at: Option<ScenarioTime>,
     heartbeat_at: Option<ScenarioTime>,
-    /// The duration for which the election timer was last set.
-    timeout: Option<Duration>,
 }
 
 /// The checker of this module's rules.
@@ -87,7 +85,7 @@ impl Reactions {
         }
 
         let violation = match &recent.delivery {
-            Some(delivery) => self.check_stale_heartbeat(event, delivery, &recent, seen),
+            Some(delivery) => self.check_stale_heartbeat(event, delivery, seen),
             None => self.check_campaign(event, &recent, seen),
         };
         self.record(event, &mut recent, seen);
@@ -136,32 +134,22 @@ impl Reactions {
         None
     }
 
-    /// Checks that a heartbeat of an earlier term changes neither the role nor the election timer.
-    fn check_stale_heartbeat(
-        &self,
-        event: &Event,
-        delivery: &Event,
-        recent: &RecentEvents,
-        seen: &Observations,
-    ) -> Option<Violation> {
-        let node = seen.node(event.host);
-        let term = node.term;
+    /// Checks that a heartbeat of an earlier term does not make a node a follower. Its effect on the election timer is
+    /// checked in [`super::elections`].
+    fn check_stale_heartbeat(&self, event: &Event, delivery: &Event, seen: &Observations) -> Option<Violation> {
+        let EventKind::Role {
+            role: Role::Follower, ..
+        } = event.kind
+        else {
+            return None;
+        };
+
+        let term = seen.node(event.host).term;
         let (from, Message { purpose, sender_term }) = self.delivered(delivery)?;
         if purpose != Purpose::Heartbeat || sender_term >= term {
             return None;
         }
-
-        let reaction = match event.kind {
-            EventKind::Role {
-                role: Role::Follower, ..
-            } => Reaction::FollowedStaleLeader { term, sender_term },
-            // A shorter duration may be the remainder of the same timeout.
-            EventKind::ElectionTimer { after } if node.leader_term.is_none() && after? > recent.timeout? => {
-                Reaction::WaitedForStaleLeader { term, sender_term }
-            }
-            _ => return None,
-        };
-        REJECT_EARLIER_TERM.broken(event, &[from], reaction)
+        REJECT_EARLIER_TERM.broken(event, &[from], Reaction::FollowedStaleLeader { term, sender_term })
     }
 
     /// Checks that a campaign at a timer does not closely follow a vote or a heartbeat.
@@ -207,7 +195,6 @@ impl Reactions {
             EventKind::Vote { candidate, .. } if candidate != event.host && candidate != HostId::WORLD => {
                 recent.voted_at = Some(event.time);
             }
-            EventKind::ElectionTimer { after } => recent.timeout = after,
             _ => {}
         }
     }
@@ -247,8 +234,6 @@ enum Reaction {
     StayedCandidate { term: u64, from: HostId },
     #[error("became a follower in term {term} because of a heartbeat from term {sender_term}")]
     FollowedStaleLeader { term: u64, sender_term: u64 },
-    #[error("reset its election timer in term {term} because of a heartbeat from term {sender_term}")]
-    WaitedForStaleLeader { term: u64, sender_term: u64 },
     #[error("started an election, although it had heard from its leader at {0}")]
     CampaignedAfterHeartbeat(Seconds),
     #[error("started an election, although it had granted a vote at {0}")]

@@ -2,6 +2,15 @@
 
 use super::*;
 
+/// Returns the explanation of the violation with a heartbeat interval of 100 ms, or an empty string.
+fn explain_trace(trace: &Trace) -> String {
+    let options = ReportOptions {
+        min_timeout: Some(Duration::from_millis(100)),
+        ..REQUIRED
+    };
+    check_reported(trace, None, options).map_or(String::new(), |violation| violation.certificate.to_string())
+}
+
 impl Run {
     /// Sends and delivers a message of `kind`. Unless it is a response, it is sent at a timer.
     fn message_of_kind(self, from: u16, to: u16, kind: MessageKind) -> Run {
@@ -25,12 +34,7 @@ impl Run {
             event.time = ScenarioTime::ZERO;
         }
         trace.events.last_mut().unwrap().time = ScenarioTime::from_millis(delay_ms);
-
-        let options = ReportOptions {
-            min_timeout: Some(Duration::from_millis(100)),
-            ..REQUIRED
-        };
-        check_reported(&trace, None, options).map_or(String::new(), |violation| violation.certificate.to_string())
+        explain_trace(&trace)
     }
 
     /// Returns the explanation once `node` has moved on to another message.
@@ -70,24 +74,70 @@ fn heartbeat_makes_a_node_a_follower_in_its_term() {
 }
 
 #[test]
-fn stale_heartbeat_changes_nothing() {
-    let timer = |ms| EventKind::ElectionTimer {
-        after: Some(Duration::from_millis(ms)),
-    };
-    let run = Run::new().campaign(N4, TERM_2, &[]).then(N4, timer(400)).heartbeat(N4);
+fn candidate_may_ignore_unknown_messages_of_its_leader_only_for_a_while() {
+    // A message is sent every 100 ms. Those with the numbers in `lost` are not delivered.
+    let explain = |count: usize, lost: &[usize]| {
+        let mut run = Run::new().campaign(N4, TERM_1, &[]);
+        for number in 0..count {
+            run = run.message(N1, N4);
+            if lost.contains(&number) {
+                run.steps.pop();
+            }
+        }
 
-    assert_eq!(run.clone().then(N4, timer(390)).explain_reaction_of(N4), "");
-    assert!(
-        run.clone()
-            .then(N4, timer(410))
-            .explain_reaction_of(N4)
-            .contains("reset its election timer")
-    );
+        let mut trace = trace(&run.steps);
+        let mut now = ScenarioTime::ZERO;
+        for event in &mut trace.events {
+            if matches!(event.kind, EventKind::Send { .. }) {
+                now += Duration::from_millis(100);
+            }
+            event.time = now;
+        }
+        explain_trace(&trace)
+    };
+
+    assert_eq!(explain(9, &[]), "");
+    assert!(explain(10, &[]).contains("had received everything"));
+    assert_eq!(explain(20, &[6, 13]), "");
+}
+
+#[test]
+fn stale_heartbeat_does_not_end_a_campaign() {
+    let run = Run::new().campaign(N4, TERM_2, &[]).heartbeat(N4);
+
+    assert_eq!(run.clone().explain_reaction_of(N4), "");
     assert!(
         run.role(N4, Role::Follower, TERM_2)
             .explain_reaction_of(N4)
             .contains("became a follower")
     );
+}
+
+#[test]
+fn only_the_current_leader_may_prevent_a_timeout() {
+    let prevented = EventKind::TimeoutPrevented {
+        leader: n(N1),
+        leader_term: TERM_1,
+        timeout: Duration::from_millis(400),
+        repeated_for: Duration::from_secs(12),
+    };
+
+    Run::new().message(N1, N2).then(N2, prevented).passes();
+    Run::new()
+        .campaign(N4, TERM_2, &[])
+        .message(N1, N4)
+        .then(N4, prevented)
+        .breaks("not for a leader of an earlier term");
+}
+
+#[test]
+fn inferred_election_timer_is_no_evidence() {
+    let timer = |ms| EventKind::ElectionTimer {
+        after: Some(Duration::from_millis(ms)),
+    };
+    let run = Run::new().campaign(N4, TERM_2, &[]).then(N4, timer(400)).heartbeat(N4);
+
+    assert_eq!(run.then(N4, timer(410)).explain_reaction_of(N4), "");
 }
 
 #[test]
