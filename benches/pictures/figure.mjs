@@ -1,8 +1,8 @@
 // Turns charts of Observable Plot into an SVG file. Its background is opaque, so that it is legible on a dark page.
 import * as Plot from "@observablehq/plot";
 import { parseHTML } from "linkedom";
-import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { FONT_FAMILY, shape, toMarkup } from "#viewer/svg_tree.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 
 /** About the width of a page on GitHub and in the book, in pixels. */
 const WIDTH = 800;

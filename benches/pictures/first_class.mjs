@@ -2,14 +2,14 @@
 import fs from "node:fs";
 import { drawFrame, drawPanels, WIDTH } from "#slides/frame.mjs";
 import { decodeSlides } from "#slides/presentation.mjs";
-import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { FONT_FAMILY, shape, toMarkup } from "#viewer/svg_tree.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 import { runForPage } from "./command.mjs";
 
 const PAGE = "docs/lessons/first-class.md";
 const MARKER = "<!-- The rest of this page is written by `benches/pictures/draw`. -->";
 /** The part of a frame that holds its panels, with a margin. */
-const PANELS = { x: 0, y: 86, width: WIDTH, height: 498 };
+const PANELS = { x: 0, y: 96, width: WIDTH, height: 514 };
 
 const framePath = (slide) => `images/first-class/slide-${slide.number}.svg`;
 
@@ -31,7 +31,15 @@ function formatSection(slide) {
   const { heading, question } = slide;
   const opening = question ? `${heading} ${question.choices[question.answer]}` : heading;
   const image = `![${opening}. ${slide.text}](../${framePath(slide)})`;
-  return `## Slide ${slide.number}\n\n${image}\n\n${slide.notes}\n`;
+  const paragraphs = [`## Slide ${slide.number}`, image, slide.notes, formatTable(slide.notes_table)];
+  return `${paragraphs.filter(Boolean).join("\n\n")}\n`;
+}
+
+function formatTable([headings, ...rows]) {
+  if (!headings) return "";
+
+  const lines = [headings, headings.map(() => "---"), ...rows];
+  return lines.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
 function drawOnlyPanels(slide) {
@@ -40,6 +48,6 @@ function drawOnlyPanels(slide) {
     "svg",
     { xmlns: "http://www.w3.org/2000/svg", viewBox: `${x} ${y} ${width} ${height}`, "font-family": FONT_FAMILY },
     shape("rect", { ...PANELS, fill: THEME.paper }),
-    drawPanels(slide, { t: slide.until, speed: 0 }),
+    drawPanels({ ...slide, picture: { ...slide.picture, layers: ["logs"] } }, { t: slide.until, speed: 0 }),
   );
 }

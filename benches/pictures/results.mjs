@@ -1,8 +1,8 @@
 // Charts of the tables in docs/results. They read the pages, so a chart cannot contradict its table.
 import fs from "node:fs";
 import * as Plot from "@observablehq/plot";
-import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { formatList } from "#viewer/format.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 import { renderFigure } from "./figure.mjs";
 
 const CHARTS = { mutants: chartMutants, "replication-designs": chartDesigns };

@@ -1,9 +1,9 @@
 // The failure of docs/guides/replay-and-shrink.md, before and after `shrink`.
 import path from "node:path";
 import * as Plot from "@observablehq/plot";
-import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { formatCount, formatOperation } from "#viewer/format.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 import { pagesDir } from "../../crates/cli/tests/page/pages.mjs";
 import { runForPage, runSchism } from "./command.mjs";
 import { renderFigure } from "./figure.mjs";

@@ -82,6 +82,27 @@ fn unknown_name_is_reported_with_its_line() {
 }
 
 #[test]
+fn picture_names_only_nodes_and_customers_of_its_runs() {
+    let assert_field_rejected = |field: &str, expected| {
+        assert_rejected("expect =", &format!("{field}\nexpect ="), 8, expected);
+    };
+    assert_field_rejected(r#"picture.focus = ["n6"]"#, "unknown node or customer `n6`");
+    assert_field_rejected(r#"picture.groups.a = ["Ana"]"#, "unknown node `Ana`");
+    assert_field_rejected("picture.groups.a = []", "the group `a` is empty");
+    assert_field_rejected(r#"notes_table = [["a", "b"], ["c"]]"#, "a row of `notes_table` is 1");
+    assert_rejected("expect =", "picture.layers = [\"vote\"]\nexpect =", 13, "`votes`");
+}
+
+#[test]
+fn only_a_title_slide_has_no_runs() {
+    assert_rejected(r#"["sale"]"#, "[]", 8, "runs in `show` is 0");
+
+    let title_slide = "[[slides]]\ntitle = \"A title\"\nshow = []\ntext = \"A subtitle\"\n";
+    let presentation = present(&format!("{ONE_SLIDE}{title_slide}")).unwrap();
+    assert!(presentation.slides[1].runs.is_empty());
+}
+
+#[test]
 fn empty_file_is_reported_with_an_example() {
     assert_rejected(ONE_SLIDE, "", 1, "first-class.toml");
 }

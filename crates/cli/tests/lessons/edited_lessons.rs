@@ -97,6 +97,6 @@ fn edited_lesson_names_the_slides_that_it_leaves_out() {
     );
 
     let output = dir.run_expecting(exit::OK, "lesson mine.toml --html page.html");
-    assert_contains(&output.out, "slide 9 is left out");
+    assert_contains(&output.out, "slide 12 is left out");
     assert!(dir.path("page.html").exists());
 }

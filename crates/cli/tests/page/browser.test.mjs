@@ -53,41 +53,10 @@ test("the verdicts match the command's output", async () => {
   await context.close();
 });
 
-test("the tour visits the partition, the split-brain, the conflict, the lost write and the minority outage", async () => {
+test("a note explains why Raft's minority was not served", async () => {
   const { page, context } = await openSplitBrain();
-  const expected = [
-    /Partition east \| west/,
-    /n1 and n3 act as primary for the same keys, and each has acknowledged a write/,
-    /neither knew of the other's operation/,
-    /was lost/,
-    /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/,
-  ];
-  for (const [index, pattern] of expected.entries()) {
-    await page.keyboard.press("n");
-    assert.match(await page.locator("#stop-text").textContent(), pattern);
-    const { stop, t, from, until } = await viewOf(page);
-    assert.equal(stop, index);
-    assert.ok(from <= t);
-    assert.ok(t <= until);
-  }
-  const outage = page.locator('.pane[data-system="raft"] .refusal');
-  assert.match(await outage.textContent(), /received no acknowledgement/);
-  await page.keyboard.press("3");
-  assert.equal((await viewOf(page)).stop, 2);
-  await context.close();
-});
-
-test("on a projector, each tour stop keeps both diagrams in view", async () => {
-  const { page, context } = await openSplitBrain({ viewport: { width: 1280, height: 720 } });
-  for (const stop of await page.locator("#stops button").allTextContents()) {
-    await page.keyboard.press("n");
-    await waitForRedraw(page);
-
-    const { from, until } = await visibleArea(page, "raft");
-    const { y, height } = await page.locator(".clusters").boundingBox();
-    assert.ok(y >= from && y + height <= until, stop);
-    assert.ok(Number(await page.locator(".cluster svg > g").first().getAttribute("font-size")) >= 16, stop);
-  }
+  const note = await page.locator('.pane[data-system="raft"] .refusal').textContent();
+  assert.match(note, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3.*received no acknowledgement/);
   await context.close();
 });
 
@@ -159,9 +128,9 @@ test("dragging pans, and Ctrl with the wheel zooms", async () => {
   await context.close();
 });
 
-test("the scrubber steps, seeks and plays, and the inspector follows", async () => {
+test("the player steps, seeks and plays, and the inspector follows", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
-  await page.locator("#forward").click();
+  await page.locator("#step").click();
   const { t } = await viewOf(page);
   assert.ok(t > 8450);
   assert.ok(t < 8500);
@@ -220,7 +189,7 @@ test("every control has a keyboard shortcut", async () => {
   assert.ok((await viewOf(page)).from > zoomed.from);
   await page.keyboard.press("0");
   assert.equal((await viewOf(page)).until, initial.until);
-  await page.keyboard.press("ArrowRight");
+  await page.keyboard.press("Shift+ArrowRight");
   assert.ok((await viewOf(page)).t > initial.t);
   await page.keyboard.press("h");
   assert.equal((await viewOf(page)).routine, true);
@@ -280,7 +249,7 @@ test("the viewer fits a narrow screen and prints", async () => {
   const { page, context, errors } = await openSplitBrain({ viewport: { width: 420, height: 900 } });
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 420);
   await page.emulateMedia({ media: "print" });
-  assert.equal(await page.locator(".scrubber").isVisible(), false);
+  assert.equal(await page.locator("footer.player").isVisible(), false);
   assert.equal(await page.locator(".cluster svg:visible").count(), 2);
   // The browser renders no frame between `beforeprint` and printing. The event handler must therefore draw the
   // timelines and open the tables synchronously.
@@ -302,13 +271,13 @@ test("the viewer fits a narrow screen and prints", async () => {
   await context.close();
 });
 
-/** Returns the visible range between the tour and the scrubber, and the extent of a timeline, in viewport pixels. */
+/** Returns the visible range between the tour and the player, and the extent of a timeline, in viewport pixels. */
 const visibleArea = (page, system) =>
   page.evaluate((name) => {
-    const [tour, scrubber, stage] = [".tour", ".scrubber", `.pane[data-system="${name}"] .stage`].map((item) =>
+    const [tour, player, stage] = [".tour", "footer.player", `.pane[data-system="${name}"] .stage`].map((item) =>
       document.querySelector(item).getBoundingClientRect(),
     );
-    return { from: Math.max(0, tour.bottom), until: scrubber.top, top: stage.top, bottom: stage.bottom };
+    return { from: Math.max(0, tour.bottom), until: player.top, top: stage.top, bottom: stage.bottom };
   }, system);
 
 /** Starts recording all text drawn on canvases, with bounding boxes, in `globalThis.writing`. */
@@ -330,28 +299,6 @@ const recordCanvasText = (page) =>
       fillText.call(this, text, x, y);
     };
   });
-
-test("on a narrow screen, each tour stop shows its diagram and its text", async () => {
-  for (const colorScheme of ["light", "dark"]) {
-    const { page, context } = await openSplitBrain({ viewport: { width: 390, height: 844 }, colorScheme });
-    const systems = ["dual-primary", "dual-primary", "dual-primary", "raft"];
-    for (const [index, system] of systems.entries()) {
-      await page.keyboard.press(String(index + 2));
-      await waitForRedraw(page);
-      assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
-      const { from, until } = await visibleArea(page, system);
-      const cluster = await page.locator(`.cluster[data-system="${system}"]`).boundingBox();
-      assert.ok(from > 60, `the tour ends at ${from}`);
-      assert.ok(from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(cluster.y >= from && cluster.y + cluster.height <= until, `${system}'s diagram starts at ${cluster.y}`);
-      const current = await page.locator('#stops [aria-current="step"]').boundingBox();
-      assert.ok(current.x >= 0, "the stop's number is visible");
-      assert.ok(current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");
-    }
-    assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 390);
-    await context.close();
-  }
-});
 
 test("the timeline starts within one screen of the summary, and the legend is open if there is room", async () => {
   /** @type {[number, number, boolean][]} */

@@ -253,8 +253,6 @@ const IS_TRUE = {
       oracle.nodes.some((node) => !oracle.isLinked(host, node)),
     ),
   running: (oracle) => oracle.nodes.every(oracle.isRunning),
-  quorum_rule: (oracle, { voters }) => oracle.isRaft && voters === oracle.nodes.length,
-  standby_rule: (oracle) => !oracle.leads(standbyOf(oracle)),
   wants: (oracle, { purchase }) => oracle.isPending(purchase),
   waits: (oracle, { purchase, quorum }) =>
     oracle.isPending(purchase) &&

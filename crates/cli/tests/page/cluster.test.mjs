@@ -1,6 +1,7 @@
 // Tests of the cluster diagram's scenes and playback, and of share links and fault actions. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isShownOnDiagram } from "#viewer/cluster_messages.mjs";
 import { sceneAt, summarizeRuns } from "#viewer/cluster_scene.mjs";
 import { searchRuns } from "#viewer/controls.mjs";
 import { formatOperation, formatResult } from "#viewer/format.mjs";
@@ -15,7 +16,7 @@ import {
 } from "#viewer/playback_speed.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { buildTour } from "#viewer/tour.mjs";
-import { availableActions, crashLeaderAction } from "../../../teach/playground/page/fault_actions.mjs";
+import { availableActions, crashLeader } from "../../../teach/playground/page/fault_actions.mjs";
 import { isLessonHash } from "../../../teach/playground/page/lesson_url.mjs";
 import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../teach/playground/page/run_config.mjs";
 import { decodeShareLink, encodeShareLink } from "../../../teach/playground/page/share_link.mjs";
@@ -79,6 +80,14 @@ test("conflicting acknowledgements of one key are shown once both have been rece
     summarizeRuns("A cut.", [raft, dual]),
     "A cut: Raft made a minority wait and dual-primary acknowledged conflicting operations.",
   );
+});
+
+test("during a split-brain, no receipt looks ordinary, and a violation is always shown", () => {
+  const [{ at, until }] = dual.scene.conflicts;
+  for (let t = at; t < until; t += 100) {
+    const tones = sceneAt(dual, t, 150).tickets.map(({ tone }) => tone);
+    assert.ok(!tones.includes("good") && tones.includes("bad"), `${tones} at ${t} ms`);
+  }
 });
 
 test("responses are attributed to the client that sent the request", () => {
@@ -185,14 +194,32 @@ test("Raft's old leader gives no receipt, and deletes its entry before playback 
   ]);
 });
 
-test("the tour of a sale follows its customers", () => {
-  const texts = buildTour(sale).map(({ text }) => text);
-  assert.deepEqual(texts.slice(1), [
-    "Ana asks for seat 14C. Raft gives no receipt. Dual-primary gives a receipt.",
-    "Raft: n1 and n5 act as leader. Dual-primary: n1 and n3 act as primary.",
-    "Ben asks for seat 14C. Raft gives a receipt. Dual-primary gives a receipt.",
-    "Raft sold no seat twice. Dual-primary sold seat 14C twice.",
-  ]);
+test("the tours of a comparison and of a sale tell the same story", () => {
+  const story = [
+    "The partition",
+    "Clients wait",
+    "A takeover",
+    "An election",
+    "Two leaders",
+    "Split-brain",
+    "A lost write",
+    "The outcome",
+  ];
+  for (const runs of [[raft, dual], sale]) {
+    assert.deepEqual(
+      buildTour(runs).map(({ title }) => title),
+      story,
+    );
+  }
+});
+
+test("the tour of a run without faults or violations has only its outcome", () => {
+  const quiet = readPageData("captions/raft-basics");
+  const tour = buildTour([prepareRun(quiet, quiet.systems[0], 0)]);
+  assert.deepEqual(
+    tour.map(({ text }) => text),
+    ["Raft passed every check."],
+  );
 });
 
 test("the summary of a sale names the featured seat first, and counts those beyond three", () => {
@@ -231,7 +258,9 @@ test("a purchase of a sold seat yields no receipt in the diagram or the tables",
 
 test("only the featured purchase's request, replication and response messages are shown", () => {
   const shown = (run) =>
-    run.messages.filter((message) => isSaleMessage(run.scene, message) && message.sent >= 8200 && message.sent < 8600);
+    run.messages.filter(
+      (message) => isShownOnDiagram(run, message, ["copies"]) && message.sent >= 8500 && message.sent < 8600,
+    );
   const routes = (run) => shown(run).map(({ kind, from, to }) => `${kind} ${run.name(from)} ${run.name(to)}`);
   for (const [run, kind, leader] of [
     [sale[0], "append_entries", "n5"],
@@ -407,7 +436,7 @@ test("actions inject and end faults only from the fork point onwards", () => {
     target: "n2",
   });
   // The leader can be crashed, and so can its successor.
-  const crashedTwice = crashLeaderAction(9000, kinds).edit(crashLeaderAction(8000, kinds).edit(defaultConfig()));
+  const crashedTwice = crashLeader(9000, kinds)(crashLeader(8000, kinds)(defaultConfig()));
   assert.deepEqual(
     faultsOf(crashedTwice)
       .slice(1)

@@ -10,17 +10,18 @@ import {
   partitionSegments,
 } from "#viewer/cluster_layout.mjs";
 import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
-import { describeCluster, drawCluster, frameAt, LIGHT_THEME } from "#viewer/cluster_picture.mjs";
+import { frameAt } from "#viewer/cluster_picture.mjs";
 import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { shape, toMarkup } from "#viewer/svg_tree.mjs";
+import { LIGHT_THEME } from "#viewer/theme.mjs";
 import { readPageData } from "./pages.mjs";
 
-/** @import { ClusterDiagram } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { ClusterDiagram, DiagramSize } from "#viewer/types/cluster_diagram.d.ts" */
 
-const HALF_SLIDE = { width: 620, height: 440, minFontSize: 22 };
-const SLIDE = { ...HALF_SLIDE, width: 1240 };
+const HALF_SLIDE = { width: 584, height: 444, minFontSize: 22 };
+const SLIDE = { ...HALF_SLIDE, width: 1200 };
 const PHONE = { width: 366, height: 176 };
 
 function loadRuns(name) {
@@ -34,6 +35,13 @@ const [raft, dual] = loadRuns("seat-14c");
 const busyRuns = loadRuns("split-brain");
 const otherRuns = ["captions/sale-three-sites", "captions/sale-crashes", "figure-8"].flatMap(loadRuns);
 const nodesAt = (run, t) => nodesOf(frameAt(run, t, { speed: 0 }).diagram);
+const describeCluster = (run, t) => describeDiagram(frameAt(run, t, { speed: 0 }).diagram);
+
+/** Draws a run with the arrows of the last 300 ms. */
+function drawCluster(run, t, { speed = 0, ...size }) {
+  const { diagram } = frameAt(run, t, { speed, since: t - 300 });
+  return paintCluster(diagram, layoutCluster(diagram, /** @type {DiagramSize} */ (size)), LIGHT_THEME);
+}
 
 /**
  * Returns a diagram in which every node and client has all that it can show, and all sites are partitioned.
@@ -48,7 +56,8 @@ function fullDiagram(nodeCounts, names = ["west", "east", "north", "south", "cen
       name: `n${10 * site + index}`,
       role: "leader",
       detail: "term 12",
-      counter: { text: "3 of 5 ✓", tone: "good" },
+      badge: { text: "2 copies, 3 needed", tone: "" },
+      timer: 0.5,
       log: Array(4).fill({ text: "14C Anastasia-Marie", state: "committed" }),
     })),
   }));
@@ -83,7 +92,9 @@ function assertReadable(picture, { width, height, minFontSize = 0 }, context) {
 test("the texts of a run are large, inside the picture and clear of each other", () => {
   for (const run of [raft, dual, ...busyRuns, ...otherRuns]) {
     for (let t = 0; t < run.end; t += 500) {
-      for (const size of [HALF_SLIDE, SLIDE, PHONE])
+      // A table of whole logs needs a slide of its own.
+      const halfSlide = run.system.startsWith("raft-paper") ? { ...HALF_SLIDE, minFontSize: 20 } : HALF_SLIDE;
+      for (const size of [halfSlide, SLIDE, PHONE])
         assertReadable(drawCluster(run, t, size), size, `${run.system} at ${t} ms`);
     }
   }
@@ -129,24 +140,32 @@ test("the west is on the left, whichever site comes first", () => {
   }
 });
 
-test("a link can be selected and labelled", () => {
+test("a link can be selected", () => {
   const diagram = fullDiagram([2, 3]);
-  diagram.linkLabels = [{ link: [0, 10], text: "40 ms", tone: "grey" }];
   const layout = layoutCluster(diagram, HALF_SLIDE);
+  const links = nodePairs([...layout.nodes.keys()]);
 
-  assert.deepEqual(findLinkAt(layout, linkAnchor(layout, [0, 11])), [0, 11]);
-  assert.equal(findLinkAt(layout, { x: 2, y: 2 }), null);
-  assert.match(toMarkup(paintCluster(diagram, layout, LIGHT_THEME)), />40 ms</);
-  assert.match(describeDiagram(diagram), /Between n0 and n10: 40 ms/);
+  assert.deepEqual(findLinkAt(layout, links, linkAnchor(layout, [0, 11])), [0, 11]);
+  assert.equal(findLinkAt(layout, links, { x: 2, y: 2 }), null);
 });
 
-test("the old leader counts 2 of 5 until it steps down, and the new one commits with 3 of 5", () => {
-  const counters = new Set();
-  for (let t = 4000; t < 13_000; t += 5) {
-    const counting = nodesAt(raft, t).filter(({ counter }) => counter);
-    counters.add(counting.map(({ counter }) => counter.text).join(" | "));
-  }
-  assert.deepEqual([...counters], ["", "1 of 5", "2 of 5", "2 of 5 | 1 of 5", "2 of 5 | 3 of 5", "2 of 5 | 3 of 5 ✓"]);
+test("the badges count the timeout, the votes and the copies in the order in which they happen", () => {
+  const badgesOf = (node) => {
+    const texts = new Set();
+    for (let t = 4000; t < 12_000; t += 1) texts.add(nodesAt(raft, t)[node - 1].badge?.text);
+    return [...texts].filter(Boolean);
+  };
+
+  assert.deepEqual(badgesOf(1), ["1 copy, 3 needed", "2 copies, 3 needed"]);
+  assert.deepEqual(badgesOf(5), [
+    "timeout",
+    "1 vote, 3 needed",
+    "3 of 5 votes",
+    "3 of 5 votes ✓",
+    "1 copy, 3 needed",
+    "3 of 5 copies",
+    "3 of 5 copies ✓",
+  ]);
 });
 
 test("the description has the sides, roles, logs and receipts", () => {

@@ -30,17 +30,17 @@ async function copyLink(page) {
 
 async function stateOf(page) {
   await page.waitForSelector(".raft-sentence");
-  return page.locator(".raft-sentence, .raft-node, .raft-logs, .raft-time, #verdicts code").allTextContents();
+  return page.locator(".raft-sentence, .raft [data-node], .raft-logs, #raft-now, #verdicts code").allTextContents();
 }
 
 /** Forks and extends a run on `server`, and asserts that its link opens the same step at `siteUrl`. */
 async function assertForkOpensAt(t, server, siteUrl) {
   const page = await open(t, `${server.address}#raft`);
-  await page.click('[data-key="node 1"]');
+  await page.getByRole("button", { name: "Raft view: node n1" }).click();
   await page.getByRole("button", { name: "Crash n1" }).click();
   await page.getByText(/^Forked/).waitFor();
   await page.keyboard.press("End");
-  await page.click(".raft-forward");
+  await page.click("#raft-step");
   await waitUntil(page, () => location.hash.includes("duration_ms=60000"));
   const link = await copyLink(page);
   assert.ok(link.startsWith(`${siteUrl}#`), link);
@@ -86,7 +86,7 @@ test("a page repeats a request that a busy server rejected", async (t) => {
     times: 1,
   });
   await page.getByRole("link", { name: /^Raft 0/ }).click();
-  await page.getByRole("button", { name: "Continue" }).waitFor();
+  await page.getByRole("button", { name: "Next" }).waitFor();
 });
 
 test("a link that only this computer can open says so, and a page without a clipboard shows its link", async (t) => {

@@ -5,13 +5,12 @@ import { SITE_CHARTS } from "#viewer/charts.mjs";
 import { searchRuns } from "#viewer/controls.mjs";
 import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "#viewer/decode.mjs";
 import { formatEvent, formatList } from "#viewer/format.mjs";
-import { chooseLogIndexes, nodesBehind } from "#viewer/inspector.mjs";
+import { nodesBehind } from "#viewer/inspector.mjs";
 import { prepareRun } from "#viewer/main.mjs";
 import { messagesInView } from "#viewer/messages.mjs";
 import { StateReplay, writeEffectOf } from "#viewer/node_state.mjs";
 import { buildMessages, partitionSides } from "#viewer/run_model.mjs";
 import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
-import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, isMessageVisible, toHash, View } from "#viewer/view.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 import { stub } from "./stub.mjs";
@@ -255,42 +254,6 @@ test("a node is behind only for the keys whose value differs from the newest", (
   }
   assert.ok(same, "nodes that lag have the newest value of some keys, but not of all");
   assert.ok(different, "nodes that lag have the newest value of some keys, but not of all");
-});
-
-test("the log table shows the end of every log, including a stale leader's uncommitted entries", () => {
-  const states = [...new StateReplay(raft).at(16_000).values()];
-  const stale = states[0];
-  const leader = states[4];
-  assert.ok(stale.committed < stale.log.length - 2);
-  assert.ok(stale.log.length < leader.log.length - 8);
-  const indexes = chooseLogIndexes(
-    states.map(({ log }) => log.length - 1),
-    8,
-  );
-  assert.ok(indexes.length === 8, `${indexes}`);
-  assert.ok(
-    states.every(({ log }) => indexes.includes(log.length - 1)),
-    `${indexes}`,
-  );
-  assert.deepEqual(chooseLogIndexes([1, 2], 8), [0, 1, 2]);
-  assert.deepEqual(chooseLogIndexes([-1], 8), []);
-});
-
-test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {
-  const stops = buildTour([raft, dual]);
-  assert.deepEqual(
-    stops.slice(0, 5).map(({ title }) => title),
-    ["The partition", "Split-brain", "Conflicting operations", "A lost write", "Why Raft was unavailable"],
-  );
-  const split = dual.outcome.violations.find(({ check }) => check === "split_brain").certificate;
-  assert.deepEqual(stops[2].operations, split.operations);
-  assert.deepEqual(stops[1].nodes, [1, 3]);
-  assert.match(stops[4].text, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/);
-  for (const stop of stops) {
-    assert.ok(stop.from <= stop.t, stop.title);
-    assert.ok(stop.t <= stop.until, stop.title);
-  }
-  assert.ok(buildTour([chaos]).length > 1);
 });
 
 test("every event template is formatted with all placeholders filled in", () => {

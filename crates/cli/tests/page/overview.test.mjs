@@ -163,8 +163,8 @@ for (const viewport of SCREENS) {
         await headline(page),
         /^The network is about to be partitioned\. Which system will sell a seat twice\?$/,
       );
-      assert.equal(await caption(page, "raft"), "A sale needs a quorum: 3 of 5 servers.");
-      assert.equal(await caption(page, "dual-primary"), "The primary sells seats. A standby keeps a copy.");
+      assert.equal(await caption(page, "raft"), "n1 is the leader (term 1).");
+      assert.equal(await caption(page, "dual-primary"), "n1 is the primary.");
       assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
       await page.keyboard.press("b");
       assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\.$/);

@@ -6,6 +6,15 @@ import zlib from "node:zlib";
 /** The directory of the generated pages. */
 export const pagesDir = path.resolve(import.meta.dirname, "../../../../target/schism/page");
 
+export const LESSONS_WITH_SLIDES = [
+  "split-brain",
+  "raft-intro",
+  "raft-election",
+  "raft-replication",
+  "raft-log-repair",
+  "raft-figure-8",
+];
+
 /** Returns the path of a generated page. */
 export const pagePath = (name) => path.join(pagesDir, `${name}.html`);
 

@@ -6,7 +6,6 @@ import http from "node:http";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
-import { formatShortSeconds } from "../../../teach/playground/page/run_config.mjs";
 import {
   accessibilityViolations,
   schismBinary,
@@ -36,6 +35,17 @@ async function run(page) {
   await page.frameLocator("#page").locator("html[data-ready=true]").waitFor({ timeout: 60_000 });
 }
 
+/** Chooses an action from the menu of a part of the picture at the time `ms`, and waits for the fork. */
+async function fork(page, ms, part, action) {
+  await waitUntilIdle(page);
+  const runs = await page.locator("#runs button").count();
+  await page.locator("#time").fill(String(ms));
+  await page.getByRole("button", { name: `Raft: ${part}`, exact: true }).click();
+  await page.locator("#acts").getByRole("button", { name: action, exact: true }).click();
+  await waitUntil(page, (count) => document.querySelectorAll("#runs button").length > count, runs, 120_000);
+  await waitUntilIdle(page);
+}
+
 const digests = (page) =>
   page
     .locator("#verdicts li")
@@ -43,15 +53,11 @@ const digests = (page) =>
 
 testWithEngine("wasm", "a run configured by clicking and then saved replays on the command line", async (engine) => {
   const { page, context, errors, requests } = await open(engine);
-  await page.fill("#at-s", "8.5");
-  await page.fill("#for-s", "3");
-  await page.getByRole("button", { name: "Network: node n2", exact: true }).click();
-  await page.getByRole("button", { name: "Network: link n4 – n5" }).click();
+  await fork(page, 8500, "node n2", "crash node");
+  await fork(page, 9000, "link n4 – n5", "partition link");
   assert.equal(await page.locator("#faults li").count(), 3);
   // The engine supplies the description of the new fault.
-  await page.getByText("crash of n2, from 8.500 s to 11.500 s").waitFor();
-  await page.getByText("At 8.5 s: 7 links and 1 node affected.").waitFor();
-  await run(page);
+  await page.getByText("crash of n2, from 8.500 s").waitFor();
   const [download] = await Promise.all([page.waitForEvent("download"), page.click("#save")]);
   const file = path.join(scratch, `${engine}.toml`);
   await download.saveAs(file);
@@ -84,59 +90,34 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
 
 testWithEngine("native", "a fork is identical to the original run up to the fork point", async (engine) => {
   const { page, context } = await open(engine);
-  await run(page);
-  await page.fill("#fork-at", "9");
-  await page.click("#fork");
-  assert.match(await page.locator("#forking").textContent(), /This run is forked at 9 s/);
-  assert.ok(
-    await page.locator("#faults li button", { hasText: "Remove" }).isDisabled(),
-    "the partition starts before the fork",
-  );
-  await page.fill("#at-s", "5");
-  await page.getByRole("button", { name: "Network: node n1", exact: true }).click();
-  assert.match(await page.locator("#refused").textContent(), /cannot add a fault before the fork/);
-  await page.fill("#at-s", "9");
-  await page.getByRole("button", { name: "Network: node n1", exact: true }).click();
-  await run(page);
+  await fork(page, 9000, "node n1", "crash node");
   const partings = await page.locator("#partings").textContent();
   for (const system of ["raft", "dual-primary"]) {
     assert.match(partings, new RegExp(`${system}: both runs have the same \\d+ events until 9 s`));
   }
-  // All three runs remain available: the initial run, the manual rerun and the fork.
-  assert.equal(await page.locator("#runs button").count(), 3);
-  const fork = await digests(page);
+  // The original run remains available.
+  const forked = await digests(page);
   await page.locator("#runs button").first().click();
-  assert.notDeepEqual(await digests(page), fork);
+  assert.notDeepEqual(await digests(page), forked);
+
+  // An edit of the form can change the run before the fork point.
+  await page.locator("#runs button").last().click();
+  await page.getByRole("button", { name: /^Remove: .*partition/ }).click();
+  await run(page);
+  assert.doesNotMatch(await page.locator("#runs button").last().textContent(), /forked/);
   await context.close();
 });
 
-testWithEngine("native", "an edited run shows its own fork time, title and verdict", async (engine) => {
+testWithEngine("native", "an edited run shows its own title and verdict", async (engine) => {
   const { page, context, errors } = await open(engine);
   assert.match(await page.locator("#title").textContent(), /12-second partition/);
   await run(page);
   for (const item of await page.locator("#verdicts li").allTextContents()) {
     assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
   }
-  // Seek to the tour's third stop and fork at that time.
-  const frame = page.frames().find((item) => item !== page.mainFrame());
-  await frame.locator("#stops button").nth(2).click();
-  const t = await frame.evaluate(() => schism.view.t);
-  assert.ok(t > 6000);
-  await page.click("#instant");
-  assert.equal(await page.locator("#fork-at").inputValue(), (t / 1000).toFixed(3));
-  await page.click("#fork");
-  assert.match(
-    await page.locator("#forking").textContent(),
-    new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`),
-  );
-  await page.getByRole("button", { name: "Network: node n2", exact: true }).click();
+  await fork(page, 7000, "node n2", "crash node");
   await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
   assert.equal(await page.locator("#description").isVisible(), false);
-  // A crashed node cannot be crashed again.
-  const count = await page.locator("#faults li").count();
-  await page.getByRole("button", { name: /^Network: node n2/ }).click();
-  assert.match(await page.locator("#refused").textContent(), /n2 is already stopped from .* \(crash\)/);
-  assert.equal(await page.locator("#faults li").count(), count);
   await run(page);
   const shown = page.frames().find((item) => item !== page.mainFrame());
   const text = await shown.locator("body").innerText();
@@ -199,9 +180,7 @@ test("an invalid configuration shows an error before and after Run is pressed", 
 
 test("a saved scenario can be reopened", async () => {
   const { page, context } = await open("native");
-  await page.getByRole("button", { name: "Network: node n3", exact: true }).click();
-  await page.getByText(/crash of n3/).waitFor();
-  await run(page);
+  await fork(page, 6500, "node n3", "crash node");
   const first = await digests(page);
   const [download] = await Promise.all([page.waitForEvent("download"), page.click("#save")]);
   const file = path.join(scratch, "again.toml");
@@ -222,49 +201,6 @@ test("a run can be stopped and another started", async () => {
   await page.locator("#refused").getByText("Stopped.").waitFor();
   await page.selectOption("#scenario", "concurrent-cas");
   await run(page);
-  await context.close();
-});
-
-test("every link and node can be reached and activated by keyboard", async () => {
-  const { page, context } = await open("wasm");
-  await page.locator("#for-s").focus();
-  const reached = new Set();
-  for (let press = 0; press < 40; press += 1) {
-    await page.keyboard.press("Tab");
-    reached.add(
-      await page.evaluate(
-        () => document.activeElement.getAttribute("aria-label") ?? document.activeElement.textContent,
-      ),
-    );
-  }
-  for (const label of ["Link west – east", "Network: node n1", "Network: node n5"])
-    assert.ok(reached.has(label), label);
-  // The partition hides the six links between the sites.
-  assert.equal([...reached].filter((label) => label.startsWith("Network: link n")).length, 4);
-  await page.getByRole("button", { name: "Network: node n5", exact: true }).focus();
-  await page.keyboard.press("Enter");
-  await page.getByText(/crash of n5/).waitFor();
-  const focused = await page.evaluate(() => document.activeElement.getAttribute("aria-label"));
-  assert.match(focused, /^Network: node n5/, "redrawing the diagram preserves the focus");
-  await context.close();
-});
-
-test("the form draws a partition of sites as a partition, and added latency as a label", async () => {
-  const { page, context } = await open("native");
-  await waitUntilIdle(page);
-  const picture = page.locator("#network svg");
-  const link = page.getByRole("button", { name: "Link west – east" });
-
-  await page.click("#clear");
-  await page.selectOption("#link-kind", "add 100 ms latency");
-  await link.press("Enter");
-  await picture.getByText("latency, 6 links").waitFor();
-  assert.doesNotMatch(await picture.getAttribute("aria-label"), /partition|down/);
-  assert.ok(await link.evaluate((button) => button === document.activeElement));
-
-  await page.selectOption("#link-kind", "partition link");
-  await link.click();
-  await picture.getByText("partition").waitFor();
   await context.close();
 });
 

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { raftActions } from "../../../teach/playground/page/raft_actions.mjs";
 import {
-  activeFaultsAt,
   buildRunRequest,
   createConfig,
   faultsOf,
@@ -11,10 +10,10 @@ import {
   forkConfig,
   formatShortSeconds,
   seatToFeature,
-  sitesWithNodeNames,
   stoppingKinds,
   toEngineConfig,
   withFault,
+  withHealedPartition,
   withoutFault,
   withPurchase,
   withSite,
@@ -41,6 +40,7 @@ const partition = {
   fault: "partition",
   groups: [["east"], ["west"]],
   description: "a partition",
+  is_partition: true,
   links: east.flatMap((node) => [
     [node, "n4"],
     [node, "n5"],
@@ -130,39 +130,16 @@ test("a node can be made to time out more than once", () => {
   );
 });
 
-test("faults before the fork point cannot be changed", () => {
+test("a fork remembers the request of its original", () => {
   const fork = forkConfig(defaultConfig(), 9000);
-  assert.throws(() => add(fork, { at_ms: 8999, ...onNode("crash node", "n1") }), /cannot add a fault before the fork/);
-  assert.throws(() => withoutFault(fork, 0), /cannot remove a fault/);
   const later = add(fork, { at_ms: 9000, for_ms: 10, ...onLink("partition link", "n1", "n2") });
   assert.deepEqual(later.fork.original.config, { seed: "7", scenario: "split-brain" });
   assert.equal(buildRunRequest(later).config.faults.length, 2);
 });
 
-test("nodes are numbered consecutively across sites", () => {
-  const names = (config) => sitesWithNodeNames(config).map((site) => site.names);
-  assert.deepEqual(names(defaultConfig()), [
-    ["n1", "n2", "n3"],
-    ["n4", "n5"],
-  ]);
-  assert.deepEqual(names(withSite(defaultConfig(), 0, { nodes: 1 })), [["n1"], ["n2", "n3"]]);
-});
-
-test("the faulty links and nodes at a time match the active faults", () => {
-  const links = (config, at) => [...activeFaultsAt(config, at).links.keys()].sort();
-  assert.deepEqual(links(defaultConfig(), 5999), []);
-  assert.deepEqual(links(defaultConfig(), 6000), ["n1 n4", "n1 n5", "n2 n4", "n2 n5", "n3 n4", "n3 n5"]);
-  assert.deepEqual(links(defaultConfig(), 18000), []);
-  const isolated = add(createConfig(stub({ ...plan, faults: [] }), "7"), {
-    at_ms: 0,
-    fault: "isolate",
-    target: "n5",
-    links: [["n5", "n1"]],
-  });
-  assert.deepEqual(links(isolated, 99999), ["n1 n5"]);
-  assert.equal("links" in toEngineConfig(isolated).faults[0], false, "derived fields are not sent back to the engine");
-  const crashed = add(defaultConfig(), { at_ms: 0, for_ms: 5, ...onNode("crash node", "n2"), nodes: ["n2"] });
-  assert.deepEqual([...activeFaultsAt(crashed, 4).nodes.keys()], ["n2"]);
+test("healing ends the active partitions, and removes one that would start at that time", () => {
+  const durations = (at_ms) => faultsOf(withHealedPartition(defaultConfig(), at_ms)).map(({ for_ms }) => for_ms);
+  assert.deepEqual([5999, 6000, 7000, 18_000].map(durations), [[12_000], [], [1000], [12_000]]);
 });
 
 test("milliseconds are formatted as seconds", () => {
@@ -178,9 +155,8 @@ test("a purchase is featured unless it precedes the first fault", () => {
   assert.equal(seatAfterPurchaseAt(6000), 3);
 });
 
-test("another cluster size ends a fork and removes the added purchases", () => {
-  const fork = withPurchase(forkConfig(defaultConfig(), 9000), { at_ms: 9000, client: 5, key: 0 });
-  const resized = withSite(fork, 0, { clients: 1 });
-  assert.equal(resized.fork, null);
+test("another cluster size removes the added purchases", () => {
+  const config = withPurchase(defaultConfig(), { at_ms: 9000, client: 5, key: 0 });
+  const resized = withSite(config, 0, { clients: 1 });
   assert.equal(resized.purchases, null);
 });

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { drawFrame } from "#slides/frame.mjs";
 import { paceSlide } from "#slides/pacing.mjs";
-import { decodeSlides } from "#slides/presentation.mjs";
+import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
-import { readPageData } from "./pages.mjs";
+import { LESSONS_WITH_SLIDES, readPageData } from "./pages.mjs";
+
+const MAX_WORDS = 60;
 
 const slides = await decodeSlides(readPageData("first-class"));
 
@@ -21,6 +23,20 @@ test("a frame does not depend on the result until its slide has stopped", () => 
     assert.equal(differs("result"), true, slide.heading);
   }
 });
+
+const textsOf = (content) => (typeof content === "string" ? [content] : content.children.flatMap(textsOf));
+
+for (const name of ["first-class", ...LESSONS_WITH_SLIDES.map((lesson) => `lesson-${lesson}`)]) {
+  test(`no frame of ${name} has more than ${MAX_WORDS} words, labels included`, async () => {
+    for (const step of (await decodeSlides(readPageData(name))).flatMap(stepsOf)) {
+      // The numbers in a table of logs are not read as words.
+      const words = textsOf(drawFrame(step))
+        .join(" ")
+        .match(/\S*\p{L}\S*/gu);
+      assert.ok(words.length <= MAX_WORDS, `${words.length} words in the ${step.phase} of slide ${step.slide.number}`);
+    }
+  });
+}
 
 test("a slide plays forwards, and stops at its event within nine seconds", () => {
   for (const slide of slides) {

@@ -7,14 +7,14 @@ import { describeStep, drawFrame } from "#slides/frame.mjs";
 import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
 import { accessibilityViolations, launchBrowser, openFile, waitUntil } from "./browser.mjs";
-import { pagePath, readPageData } from "./pages.mjs";
+import { findMissingReferences } from "./named_parts.mjs";
+import { LESSONS_WITH_SLIDES, pagePath, readPageData } from "./pages.mjs";
 import { findLayoutProblems } from "./slide_layout.mjs";
 
 const PROJECTORS = [
   { width: 1280, height: 720 },
   { width: 1920, height: 1080 },
 ];
-const LESSONS = ["split-brain", "raft-intro", "raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
 
 const slides = await decodeSlides(readPageData("first-class"));
 
@@ -34,11 +34,17 @@ async function checkEveryStep(page, shownSlides) {
   for (const step of shownSlides.flatMap(stepsOf)) {
     assert.equal(await announcementOf(page), describeStep(step));
     assert.deepEqual(await page.evaluate(findLayoutProblems), [], await fragmentOf(page));
+    // A question may name what has yet to happen, and the title slide has no picture.
+    if (step.phase === "result" && step.slide.panels.length) {
+      const { heading, question, text } = step.slide;
+      const missing = await page.evaluate(findMissingReferences, question ? text : `${heading}. ${text}`);
+      assert.deepEqual(missing, [], await fragmentOf(page));
+    }
     await page.keyboard.press("PageDown");
   }
 }
 
-test("Chromium: one key reaches every step, which is announced and fits on a projector", async () => {
+test("Chromium: one key reaches every step, which is announced, fits on a projector and shows what it names", async () => {
   for (const viewport of PROJECTORS) {
     const { page, errors } = await open({ viewport });
     await checkEveryStep(page, slides);
@@ -46,8 +52,8 @@ test("Chromium: one key reaches every step, which is announced and fits on a pro
   }
 });
 
-for (const lesson of LESSONS) {
-  test(`every step of the lesson ${lesson} is announced and fits on a projector`, async () => {
+for (const lesson of LESSONS_WITH_SLIDES) {
+  test(`every step of the lesson ${lesson} is announced, fits on a projector and shows what it names`, async () => {
     const name = `lesson-${lesson}`;
     const { page, errors } = await openFile(browser, pagePath(name), {
       viewport: PROJECTORS[0],
@@ -58,7 +64,7 @@ for (const lesson of LESSONS) {
   });
 }
 
-test("Firefox: one key reaches every step, which is announced and fits on a projector", async (t) => {
+test("Firefox: one key reaches every step, which is announced, fits on a projector and shows what it names", async (t) => {
   // Playwright supports only its own build of Firefox.
   const firefox = await puppeteer.launch({
     browser: "firefox",
@@ -76,8 +82,20 @@ test("Firefox: one key reaches every step, which is announced and fits on a proj
   }
 });
 
+test("a part that is missing, dimmed or outside the window is reported", async () => {
+  const { page } = await open({ hash: "#slide=4" });
+  const missing = (text) => page.evaluate(findMissingReferences, text);
+
+  assert.deepEqual(await missing("n1 sends a heartbeat"), []);
+  assert.deepEqual(await missing("n2 counts votes"), ["n2 is not shown", "votes is not shown"]);
+  await page.evaluate(() => {
+    document.querySelector("main").style.translate = "-50%";
+  });
+  assert.deepEqual(await missing("n1 and n3"), ["n1 is not shown"]);
+});
+
 test("the page is accessible and uses no network", async () => {
-  const { page, requests } = await open({ hash: "#slide=6&answer" });
+  const { page, requests } = await open({ hash: "#slide=7&answer" });
 
   assert.deepEqual(await accessibilityViolations(page), []);
   assert.deepEqual(
@@ -87,14 +105,14 @@ test("the page is accessible and uses no network", async () => {
 });
 
 test("keys work after a click on a button, and the step survives a reload", async () => {
-  const { page } = await open({ hash: "#slide=4" });
+  const { page } = await open({ hash: "#slide=7" });
   await page.getByRole("button", { name: "Next" }).click();
 
   for (const [key, fragment] of [
-    ["Space", "#slide=5"],
-    ["ArrowRight", "#slide=5&answer"],
-    ["PageUp", "#slide=5"],
-    ["ArrowLeft", "#slide=4&answer"],
+    ["Space", "#slide=8"],
+    ["ArrowRight", "#slide=8&answer"],
+    ["PageUp", "#slide=8"],
+    ["ArrowLeft", "#slide=7&answer"],
   ]) {
     await page.keyboard.press(key);
     assert.equal(await fragmentOf(page), fragment, key);
@@ -102,11 +120,11 @@ test("keys work after a click on a button, and the step survives a reload", asyn
 
   await page.reload();
   await page.waitForSelector("html[data-ready=true]", { state: "attached" });
-  assert.match(await announcementOf(page), /^The answer to slide 4 /);
+  assert.match(await announcementOf(page), /^The answer to slide 7 /);
 });
 
 test("a slide plays, stops by itself, and is announced once", async () => {
-  const { page, errors } = await open({ hash: "#slide=4", reducedMotion: "no-preference" });
+  const { page, errors } = await open({ hash: "#slide=7", reducedMotion: "no-preference" });
   await page.evaluate(() => {
     globalThis.announcements = 0;
     const observer = new MutationObserver((changes) => {
@@ -116,7 +134,7 @@ test("a slide plays, stops by itself, and is announced once", async () => {
   });
 
   await page.keyboard.press("PageDown");
-  await waitUntil(page, () => location.hash === "#slide=4&answer");
+  await waitUntil(page, () => location.hash === "#slide=7&answer");
 
   assert.equal(await page.evaluate(() => globalThis.announcements), 1);
   assert.deepEqual(errors, []);
@@ -152,10 +170,10 @@ test("the handout has one slide on each page, with or without answers", async ()
 });
 
 test("a frame is saved as SVG", async () => {
-  const { page } = await open({ hash: "#slide=6&answer" });
+  const { page } = await open({ hash: "#slide=7&answer" });
   const [download] = await Promise.all([page.waitForEvent("download"), page.keyboard.press("s")]);
 
-  assert.equal(download.suggestedFilename(), "slide-6-result.svg");
+  assert.equal(download.suggestedFilename(), "slide-7-result.svg");
   const saved = fs.readFileSync(await download.path(), "utf8");
-  assert.equal(saved, toMarkup(drawFrame({ slide: slides[5], phase: "result" })));
+  assert.equal(saved, toMarkup(drawFrame({ slide: slides[6], phase: "result" })));
 });

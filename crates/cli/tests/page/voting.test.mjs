@@ -10,6 +10,8 @@ import { findLayoutProblems } from "./slide_layout.mjs";
 const PROJECTOR = { viewport: { width: 1280, height: 720 }, reducedMotion: "reduce" };
 const PHONE = { viewport: { width: 390, height: 664 }, hasTouch: true };
 
+const KEYS_TO_FIRST_QUESTION = Array(6).fill("PageDown");
+
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-votes-"));
 const serveClass = () => servePlayground("--class", "--address", "127.0.0.1", "--votes", path.join(scratch, "a.votes"));
 let browser;
@@ -57,8 +59,8 @@ const firstChoice = () => projector.locator('g:has(> g > text:text-is("A")) text
 
 test("after a rehearsal, the page opens with the QR code and counts those who join", async () => {
   for (const endRehearsal of [() => projector.reload(), () => press("q")]) {
-    await press("PageDown", "PageDown", "PageDown");
-    await expectScreen("The answer to slide 2");
+    await press(...KEYS_TO_FIRST_QUESTION, "PageDown");
+    await expectScreen("The answer to slide 6");
     await endRehearsal();
     await expectScreen("0 joined");
   }
@@ -70,14 +72,14 @@ test("after a rehearsal, the page opens with the QR code and counts those who jo
 });
 
 test("the projector counts votes without their distribution, and a vote survives a reload", async () => {
-  await press("PageDown", "PageDown");
+  await press(...KEYS_TO_FIRST_QUESTION);
   await vote(ana, "B");
   await vote(ana, "C");
   await expectScreen("1 of 2 voted.");
-  assert.deepEqual(await firstChoice(), ["A", "1"]);
+  assert.deepEqual(await firstChoice(), ["A", "Yes, at once"]);
 
   await ana.reload();
-  await ana.getByRole("button", { name: "C 3", pressed: true }).waitFor();
+  await ana.getByRole("button", { name: "C No", pressed: true }).waitFor();
   assert.deepEqual(await accessibilityViolations(ana), []);
 
   await press("q");
@@ -100,12 +102,12 @@ test("the slides wait for a killed server, and all pages reconnect", async () =>
 test("the distribution precedes the answer, after which the question stays closed", async () => {
   await press("PageDown");
   await expectScreen("Voting is closed: 1 for A, 0 for B, 1 for C");
-  assert.deepEqual(await firstChoice(), ["1", "A", "1"]);
+  assert.deepEqual(await firstChoice(), ["1", "A", "Yes, at once"]);
   await ana.getByText("Voting is closed. You chose C.").waitFor();
 
   await projector.emulateMedia({ reducedMotion: "no-preference" });
   await press("PageDown");
-  await expectScreen("The answer to slide 2 is C");
+  await expectScreen("The answer to slide 6 is C");
   await ana.getByText("You were right.").waitFor();
   await ben.getByText("You chose A. The answer is C.").waitFor();
 
@@ -117,19 +119,22 @@ test("phones follow the teacher to the game and back, and the teacher saves the 
   await press("g");
   await ana.getByText("Ana buys in the west").waitFor();
   await projector.getByRole("link", { name: "Slides" }).click();
-  await expectScreen("continues at slide 2");
+  await expectScreen("continues at slide 6");
   await ana.getByText("You chose C.").waitFor();
 
   const [download] = await Promise.all([projector.waitForEvent("download"), press("v")]);
-  assert.match(fs.readFileSync(await download.path(), "utf8"), /^name,.*\nAna,2,.*,3,true\nBen,2,.*,1,false\n$/);
+  assert.match(
+    fs.readFileSync(await download.path(), "utf8"),
+    /^name,.*\nAna,6,.*,No,true\nBen,6,.*,"Yes, at once",false\n$/,
+  );
 });
 
 test("going back to a skipped slide opens its question instead of showing its answer", async () => {
-  await projector.goto(`${server.address}class#slide=13`);
-  await ana.getByText("Exit ticket").waitFor();
+  await projector.goto(`${server.address}class#slide=19`);
+  await ana.getByText("split 2 + 2.").waitFor();
 
   await press("PageUp");
 
-  await ana.getByText("split 2 + 2.").waitFor();
+  await ana.getByText("split 1 + 3").waitFor();
   await vote(ana, "D");
 });

@@ -2,8 +2,9 @@
 
 declare module "#json" {
   export type CheckedQuestion = { choices: Array<string>, answer: number };
-  export type CheckedSlide = { heading: string, question: CheckedQuestion | null, runs: Array<number>, from_ns:
-    ScenarioTime, until_ns: ScenarioTime, text: string, notes: string };
+  export type CheckedSlide = { heading: string, question: CheckedQuestion | null, runs: Array<number>, picture:
+    Picture, from_ns: ScenarioTime, until_ns: ScenarioTime, text: string, notes: string, notes_table:
+    Array<Array<string>> };
   export type ColumnTable = { rows: number, columns: { [key in string]: EncodedColumn } };
   export type ComparisonData = { as_expected: boolean, availability: DifferenceData | null, safety: DifferenceData |
     null };
@@ -18,6 +19,7 @@ declare module "#json" {
   export type FaultData = { name: string, kind: string, text: string, from_ns: ScenarioTime, until_ns: ScenarioTime |
     null, is_partition: boolean, flaps: Array<[number, number]>, target: string | null, links: Array<[HostId, HostId]>
     };
+  export type Layer = "logs" | "copies" | "heartbeats" | "timers" | "votes" | "terms";
   export type LogEntry = { t_ns: ScenarioTime, kind: LogKind, host: HostId | null, source: string, text: string };
   export type LogKind = "fault" | "node" | "output" | "attempt" | "evidence" | "violation";
   export type LogTable = { caption: string, rows: Array<Array<string>> };
@@ -28,6 +30,8 @@ declare module "#json" {
   export type OverlapData = { from_ns: ScenarioTime, until_ns: ScenarioTime, nodes: Array<HostId> };
   export type PageData = { scenario: ScenarioData, faults: Array<FaultData>, comparison: ComparisonData | null, systems:
     Array<RunData>, log?: Array<LogEntry>, explanation?: Explanation };
+  export type Picture = { layers: Array<Layer> | null, focus: Array<string>, groups: { [key in string]: Array<string> }
+    };
   export type Presentation = { title: string, runs: Array<ShownRun>, slides: Array<CheckedSlide> };
   export type RequestSpanTable = { span_kinds: Array<[SpanKind, string]>, rows: Array<Array<number>> };
   export type ResolvedFault = { fault: number, host: HostId, links: Array<[HostId, HostId]> };
@@ -35,8 +39,8 @@ declare module "#json" {
     Array<boolean>, names: Array<string>, nodes: number, leader_name: string, resolved: Array<ResolvedFault>, events:
     EventData, operations: ColumnTable, spans: RequestSpanTable, overlaps: Array<OverlapData>, split_brains:
     Array<OverlapData> };
-  export type ScenarioData = { name: string, title: string, description: string, duration_ns: number, sites:
-    Array<SiteData>, names: DisplayNames, sale: boolean };
+  export type ScenarioData = { name: string, title: string, description: string, duration_ns: number, heartbeat_ms:
+    number, sites: Array<SiteData>, names: DisplayNames, sale: boolean };
   export type ShownRun = { name: string, title: string, data: string };
   export type SiteData = { name: string, nodes: Array<HostId>, client_host: HostId | null, clients: Array<number>,
     witness: boolean, standby: boolean };

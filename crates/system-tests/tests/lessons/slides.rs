@@ -83,7 +83,7 @@ fn malformed_slide_is_an_error_in_the_file() {
         (
             "question = 1",
             "question = 9",
-            "slide 8: the lesson has no multiple-choice question 9",
+            "slide 9: the lesson has no multiple-choice question 9",
         ),
         ("question = 1", "question = 'first'", "the number of a question"),
         (".votes(n1)", ".vote(n1)", "slide 3: unknown fact"),

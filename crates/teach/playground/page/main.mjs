@@ -1,4 +1,4 @@
-// Entry point of the playground: connects the run player, the configuration form, its fault diagram and the results.
+// Entry point of the playground: connects the run player, the configuration form and the results.
 
 import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { buildElement } from "#viewer/elements.mjs";
@@ -10,30 +10,23 @@ import { toggleCompileNotice } from "./compile_notice.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import * as engines from "./engine.mjs";
 import { availableActions, crashLeader } from "./fault_actions.mjs";
-import { FaultDiagram } from "./fault_diagram.mjs";
 import { startLessons } from "./lesson.mjs";
 import { renderParagraphs } from "./lesson_text.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import {
-  activeFaultsAt,
   buildRunRequest,
   createConfig,
   durationOf,
   faultKindName,
   faultsOf,
-  faultTemplates,
   forkConfig,
   formatShortSeconds,
-  isBeforeFork,
   isEdited,
   seatToFeature,
   sitesOf,
-  stoppingKinds,
   toEngineConfig,
   withExecutedFaults,
-  withFault,
-  withHealedPartition,
   withLaterEnd,
   withoutFault,
   withSite,
@@ -44,8 +37,7 @@ import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 /** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 /** @import { CatalogueResponse, RunResponse } from "#json" */
-/** @import { FaultFields } from "./types/engine.d.ts" */
-/** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
+/** @import { ConfigEdit, DisplayOptions, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
 /** @import { RecordedRun, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
 
 const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
@@ -54,11 +46,6 @@ const isNative = document.documentElement.dataset.engine === "native";
 const engine = isNative ? engines.createNativeEngine(toggleCompileNotice) : engines.createWasmEngine();
 /** @type {CatalogueResponse} */
 let catalogue;
-/**
- * The fault templates of each menu, keyed by the menu's element ID.
- * @type {Record<"link-kind" | "node-kind", FaultTemplate[]>}
- */
-let menus;
 /** @type {RunConfig} */
 let config;
 /**
@@ -75,8 +62,6 @@ let currentRun = null;
 let runPlayer;
 /** @type {RaftView} */
 let raftView;
-/** @type {FaultDiagram} */
-let faultDiagram;
 
 /** @returns {null} */
 const ignoreError = () => null;
@@ -91,8 +76,6 @@ const fetchSiteFile = (name) =>
     .catch(ignoreError);
 
 const enteredSeed = () => byId("seed").value.trim() || "0";
-const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
-const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
 
 /** @param {string | null} message */
 function showError(message) {
@@ -105,76 +88,30 @@ function showError(message) {
 }
 
 /**
- * Applies an edit to the configuration and has the engine validate it. Shows the result or the error.
+ * Applies an edit of the form and has the engine validate it. The edit can change any part of the run, so the
+ * configuration is no longer a fork.
  * @param {ConfigEdit} edit
  */
 function applyEdit(edit) {
   showError(null);
-  try {
-    config = edit(config);
-    refreshPlan();
-  } catch (error) {
-    showError(error.message);
-  }
+  config = { ...edit(config), fork: null };
+  refreshPlan();
   renderForm();
 }
 
 function renderForm() {
   const { plan } = config;
-  // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
-  const title = isEdited(config) ? (config.title ?? `${plan.scenario}, edited`) : plan.title;
   const description = isEdited(config) ? "" : plan.description;
   byId("title").textContent =
-    `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
+    `${scenarioTitle(config)}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
   byId("description-text").replaceChildren(...renderParagraphs(description.trim().split(/\n\s*\n/)));
   byId("description").hidden = !description.trim();
-  byId("at").max = String(durationOf(config));
-  byId("at").value = String(faultStartMs());
   renderSites();
   for (const box of byId("systems").querySelectorAll("input")) {
     box.checked = config.systems.includes(box.value);
   }
-
-  faultDiagram.show(config, faultStartMs());
-  const faulty = activeFaultsAt(config, faultStartMs());
-  const drawn =
-    faulty.links.size + faulty.nodes.size
-      ? [`${formatCount(faulty.links.size, "link")} and ${formatCount(faulty.nodes.size, "node")} affected`]
-      : [];
-  const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
-  byId("picture").textContent =
-    `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
-
   renderFaults();
   updateUrl();
-  byId("forking").hidden = !config.fork;
-  if (config.fork) {
-    const leaveButton = buildElement(
-      "button",
-      { type: "button", onclick: () => applyEdit((current) => ({ ...current, fork: null })) },
-      "Leave the fork",
-    );
-    byId("forking").replaceChildren(
-      `This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `,
-      leaveButton,
-    );
-  }
-}
-
-/** @param {FaultFields} fault */
-const addFault = (fault) =>
-  applyEdit((current) =>
-    withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)),
-  );
-
-function createFaultDiagram() {
-  /** @param {keyof typeof menus} menu */
-  const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value);
-  return new FaultDiagram(byId("network"), {
-    onLink: (ends) => addFault(chosen("link-kind").fault(...ends)),
-    onNode: (name) => addFault(chosen("node-kind").fault(name)),
-    onPartition: () => applyEdit((current) => withHealedPartition(current, faultStartMs())),
-  });
 }
 
 function renderSites() {
@@ -217,20 +154,15 @@ function renderFaults() {
     ...faultsOf(config).map((fault, index) => {
       // Show the kind and start time until the engine has returned a description.
       const description = fault.description ?? `${faultKindName(fault)}, from ${formatShortSeconds(fault.at_ms)}`;
-      const remove = buildElement("button", { type: "button", disabled: isBeforeFork(config, fault) }, "Remove");
-      remove.setAttribute("aria-label", `Remove: ${description}`);
-      remove.onclick = () => applyEdit((current) => withoutFault(current, index));
-      const show = buildElement("button", { type: "button", class: "link" }, description);
-      show.onclick = () => goTo(fault.at_ms);
-      return buildElement("li", {}, show, " ", remove);
+      const onclick = () => applyEdit((current) => withoutFault(current, index));
+      const remove = buildElement(
+        "button",
+        { type: "button", "aria-label": `Remove: ${description}`, onclick },
+        "Remove",
+      );
+      return buildElement("li", {}, description, " ", remove);
     }),
   );
-}
-
-/** @param {number} ms */
-function goTo(ms) {
-  byId("at-s").value = String(ms / 1000);
-  renderForm();
 }
 
 /** @param {string} name */
@@ -241,7 +173,6 @@ function selectScenario(name) {
   showError(null);
   // A scenario's nemesis generates its faults from the seed.
   refreshPlan();
-  if (plan.faults[0]) byId("at-s").value = String(plan.faults[0].at_ms / 1000);
   renderForm();
 }
 
@@ -299,12 +230,7 @@ async function cancelRun() {
 
 async function submitRun() {
   await cancelRun();
-  config = { ...config, seed: enteredSeed() };
-  if (config.fork && config.seed !== config.fork.original.config.seed) {
-    showError("A fork must use the same seed as the original run.");
-    return;
-  }
-
+  if (config.seed !== enteredSeed()) config = { ...config, seed: enteredSeed(), fork: null };
   if (!(await executeRun(config))) return;
   byId("result").focus({ preventScroll: true });
   byId("result").scrollIntoView({ block: "start" });
@@ -409,19 +335,9 @@ function showRun(index, display = { t: runPlayer.view.t }) {
   Object.assign(byId("save"), { href: file, download: response.file });
   byId("whole").href = url;
   byId("command").textContent = response.command;
-  byId("fork-at").value = String(faultStartMs() / 1000);
-  byId("fork-at").max = String(durationOf(runConfig) / 1000);
   setViewerUrl(url);
   byId("parity").textContent =
     `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
-
-  byId("fork").onclick = () => {
-    const ms = Math.round(Number(byId("fork-at").value) * 1000);
-    loadConfig(forkConfig({ ...runConfig, fork: null }, ms));
-    goTo(ms);
-    byId("setting").scrollIntoView({ block: "start" });
-    byId("at-s").focus({ preventScroll: true });
-  };
   return showInRunPlayer(runs[index], display);
 }
 
@@ -518,13 +434,16 @@ function openRaftView() {
   raftView.open({ t: runPlayer.view.t });
 }
 
+/**
+ * Returns the scenario's title or, once it has been edited, the one that the engine has generated.
+ * @param {RunConfig} runConfig
+ */
+const scenarioTitle = (runConfig) =>
+  isEdited(runConfig) ? (runConfig.title ?? `${runConfig.plan.scenario}, edited`) : runConfig.plan.title;
+
 /** @param {RunConfig} runConfig */
 const runTitle = (runConfig) =>
-  runConfig.fork
-    ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
-    : isEdited(runConfig)
-      ? (runConfig.title ?? `${runConfig.plan.scenario}, edited`)
-      : runConfig.plan.title;
+  runConfig.fork ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}` : scenarioTitle(runConfig);
 
 /**
  * Describes, for each system, how long two runs are identical.
@@ -566,7 +485,7 @@ async function forkCurrentRun(edit, ms, display = { t: ms, autoplay: true }) {
 
   let fork;
   try {
-    fork = edit(forkConfig({ ...currentRun.config, fork: null }, ms));
+    fork = edit(forkConfig(currentRun.config, ms));
   } catch (error) {
     return showError(error.message);
   }
@@ -655,8 +574,6 @@ async function openLink(recorded = null) {
     linkError = error.message;
   }
   loadConfig(linkConfig);
-  const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;
-  if (faults[0]) byId("at-s").value = String(faults[0].at_ms / 1000);
 
   const raft = fromRaftLink(hash);
   const isAtStart = params.t === undefined && !raft;
@@ -735,34 +652,19 @@ function installListeners() {
     if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
   }).observe(byId("page"));
 
-  byId("seed").onchange = () => {
-    config = { ...config, seed: enteredSeed() };
-    refreshPlan();
-  };
+  byId("seed").onchange = () => applyEdit((current) => ({ ...current, seed: enteredSeed() }));
   byId("open").onchange = async () => {
     if (byId("open").files[0]) await openScenarioFile(byId("open").files[0]);
     byId("open").value = "";
   };
-  byId("at").oninput = () => goTo(Number(byId("at").value));
-  byId("at-s").oninput = renderForm;
-  byId("reset").onclick = () =>
-    applyEdit((current) => {
-      if (current.fork) throw new Error("leave the fork first");
-      return { ...current, faults: null };
-    });
-  byId("clear").onclick = () =>
-    applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
+  byId("reset").onclick = () => applyEdit((current) => ({ ...current, faults: null }));
+  byId("clear").onclick = () => applyEdit((current) => ({ ...current, faults: [] }));
 
   byId("setting").onsubmit = (event) => {
     event.preventDefault();
     submitRun();
   };
   byId("stop").onclick = () => engine.stop();
-  byId("instant").onclick = () => {
-    // The viewer uses milliseconds, and the field uses seconds.
-    const t = byId("page").contentWindow?.schism?.view.t;
-    if (t !== undefined && t !== null) byId("fork-at").value = (t / 1000).toFixed(3);
-  };
 }
 
 async function start() {
@@ -779,7 +681,6 @@ async function start() {
     onSeek: updateUrl,
   });
   raftView = createRaftView();
-  faultDiagram = createFaultDiagram();
   installListeners();
 
   const recorded = showRecordedRun();
@@ -793,13 +694,6 @@ async function start() {
   parity = await describeParity();
   byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
   byId("scenario").replaceChildren(...catalogue.scenarios.map(({ scenario }) => buildElement("option", {}, scenario)));
-  menus = {
-    "link-kind": faultTemplates(catalogue.kinds, "link"),
-    "node-kind": faultTemplates(catalogue.kinds, "node"),
-  };
-  for (const [id, templates] of Object.entries(menus)) {
-    byId(id).replaceChildren(...templates.map(({ label }) => buildElement("option", {}, label)));
-  }
   renderSystems();
 
   await openLink(await recorded);

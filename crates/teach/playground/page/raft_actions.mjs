@@ -3,20 +3,19 @@
 import { activeFaultsOn } from "./fault_actions.mjs";
 import {
   durationOf,
-  faultsOf,
   faultTemplates,
   formatShortSeconds,
+  partitionsAt,
   stoppingKinds,
   withFault,
   withFaultEnd,
-  withoutFault,
+  withHealedPartition,
   withWrite,
 } from "./run_config.mjs";
 
 /** @import { NodeState, Run } from "#viewer/types/model.d.ts" */
 /** @import { RaftTarget, Rpc, Step } from "#viewer/types/raft.d.ts" */
 /** @import { FaultCatalogueEntry } from "#json" */
-/** @import { ScheduledFault } from "./types/engine.d.ts" */
 /** @import { ConfigEdit, RaftAction, RunConfig } from "./types/page.d.ts" */
 
 const EXPLORE_SCENARIO = "raft-basics";
@@ -86,31 +85,6 @@ function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
 }
 
 /**
- * Returns the partitions at `ms`, including those that an earlier action at the same step has added.
- * @param {RunConfig} config
- * @param {number} ms
- */
-function partitionsAt(config, ms) {
-  /** @param {ScheduledFault} fault */
-  const isActive = ({ fault, at_ms, for_ms }) =>
-    fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
-  return faultsOf(config)
-    .map((fault, index) => ({ ...fault, index }))
-    .filter(isActive);
-}
-
-/**
- * @param {RunConfig} config
- * @param {number} ms
- */
-function withoutPartitions(config, ms) {
-  return partitionsAt(config, ms).reduceRight(
-    (edited, { at_ms, index }) => (at_ms === ms ? withoutFault(edited, index) : withFaultEnd(edited, index, ms)),
-    config,
-  );
-}
-
-/**
  * @param {RunConfig} config
  * @param {number} ms
  * @returns {RaftAction[]}
@@ -121,7 +95,7 @@ function healActions(config, ms) {
     {
       label: "Heal the partition",
       outcome: "the partition heals",
-      edit: (current) => withoutPartitions(current, ms),
+      edit: (current) => withHealedPartition(current, ms),
     },
   ];
 }
@@ -138,7 +112,7 @@ function healActions(config, ms) {
 function partitionActions(config, run, target, ms, kinds) {
   const names = run.nodes.map(run.name);
   const [partition, ...others] = partitionsAt(config, ms);
-  const sides = partition ? partition.groups : [[], names];
+  const sides = partition ? (partition.groups ?? []) : [[], names];
   // A scenario's own partition may separate sites with their clients, or have more sides.
   if (others.length || sides.length !== 2 || !names.every((name) => sides.flat().includes(name))) return [];
 
@@ -151,7 +125,7 @@ function partitionActions(config, run, target, ms, kinds) {
       // The partition ends with the run, so that the final requests do not wait for a stale leader.
       edit: (current) =>
         withFault(
-          withoutPartitions(current, ms),
+          withHealedPartition(current, ms),
           { at_ms: ms, for_ms: durationOf(config) - ms, fault: "partition", groups },
           stoppingKinds(kinds),
         ),

@@ -57,7 +57,7 @@ export const faultKindName = ({ fault }) => fault.replaceAll("_", " ");
  * @param {ScheduledFault} planned
  * @returns {ScheduledFault}
  */
-export const withoutDerivedFields = ({ description, links, blocked_links, nodes, origin, ...fault }) => fault;
+export const withoutDerivedFields = ({ description, links, is_partition, nodes, origin, ...fault }) => fault;
 
 /**
  * Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited.
@@ -108,21 +108,6 @@ export const sitesOf = (config) => config.sites ?? config.plan.sites;
  * @param {RunConfig} config
  */
 export const durationOf = (config) => config.duration_ms ?? config.plan.duration_ms;
-
-/**
- * Returns the sites with the names of their nodes. Nodes are numbered consecutively across sites.
- * @param {RunConfig} config
- */
-export function sitesWithNodeNames(config) {
-  const sites = [];
-  let nodeCount = 0;
-  for (const site of sitesOf(config)) {
-    const names = Array.from({ length: site.nodes }, (_, index) => `n${nodeCount + index + 1}`);
-    sites.push({ ...site, names });
-    nodeCount += site.nodes;
-  }
-  return sites;
-}
 
 /**
  * Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
@@ -178,13 +163,9 @@ function findOverlappingFault(config, fault, stoppingKindNames) {
  * @param {RunConfig} config
  * @param {ScheduledFault} fault
  * @param {Set<string>} stoppingKindNames
- * @throws {Error} If the fault starts before the fork point, or overlaps a fault with the same effect.
+ * @throws {Error} If the fault overlaps one with the same effect.
  */
 export function withFault(config, fault, stoppingKindNames) {
-  if (config.fork && fault.at_ms < config.fork.at_ms) {
-    throw new Error(`cannot add a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
-  }
-
   const other = findOverlappingFault(config, fault, stoppingKindNames);
   if (other) {
     const until = endOf(other) === Infinity ? "the end" : formatShortSeconds(endOf(other));
@@ -246,49 +227,34 @@ export function withLaterEnd(config) {
 }
 
 /**
- * Returns whether a fault starts before the fork point and therefore cannot be removed.
- * @param {RunConfig} config
- * @param {ScheduledFault} fault
- */
-export const isBeforeFork = (config, fault) => Boolean(config.fork && fault.at_ms < config.fork.at_ms);
-
-/**
  * Returns the configuration without the fault at `index`.
- *
  * @param {RunConfig} config
  * @param {number} index
- * @throws {Error} If the fault starts before the fork point.
  */
-export function withoutFault(config, index) {
-  if (isBeforeFork(config, faultsOf(config)[index])) {
-    throw new Error("cannot remove a fault that starts before the fork");
-  }
-  return {
-    ...config,
-    faults: faultsOf(config)
-      .map(withoutDerivedFields)
-      .filter((_, other) => other !== index),
-  };
-}
+export const withoutFault = (config, index) => ({
+  ...config,
+  faults: faultsOf(config).map(withoutDerivedFields).toSpliced(index, 1),
+});
 
 /**
- * Returns the configuration with the fault at `index` ending at `at_ms`. The fault may start before the fork point.
- *
+ * Returns the configuration with the fault at `index` ending at `at_ms`.
  * @param {RunConfig} config
  * @param {number} index
  * @param {number} at_ms
- * @throws {Error} If `at_ms` is before the fork point.
  */
 export function withFaultEnd(config, index, at_ms) {
-  if (config.fork && at_ms < config.fork.at_ms) {
-    throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
-  }
   const faults = faultsOf(config).map(withoutDerivedFields);
-  return {
-    ...config,
-    faults: faults.map((fault, other) => (other === index ? { ...fault, for_ms: at_ms - fault.at_ms } : fault)),
-  };
+  const fault = faults[index];
+  return { ...config, faults: faults.with(index, { ...fault, for_ms: at_ms - fault.at_ms }) };
 }
+
+/**
+ * Returns the partitions that are active at `at_ms`.
+ * @param {RunConfig} config
+ * @param {number} at_ms
+ */
+export const partitionsAt = (config, at_ms) =>
+  faultsOf(config).filter((fault) => fault.is_partition && fault.at_ms <= at_ms && at_ms < endOf(fault));
 
 /**
  * Returns the configuration in which the partitions that are active at `at_ms` end then. One that would start at that
@@ -297,11 +263,9 @@ export function withFaultEnd(config, index, at_ms) {
  * @param {number} at_ms
  */
 export function withHealedPartition(config, at_ms) {
-  const partitions = activeFaultsAt(config, at_ms).active.filter(isPartition);
-
   // Start with the last, because a removal changes the indexes that follow it.
   let healed = config;
-  for (const fault of partitions.toReversed()) {
+  for (const fault of partitionsAt(config, at_ms).toReversed()) {
     const index = faultsOf(config).indexOf(fault);
     healed = fault.at_ms === at_ms ? withoutFault(healed, index) : withFaultEnd(healed, index, at_ms);
   }
@@ -309,14 +273,8 @@ export function withHealedPartition(config, at_ms) {
 }
 
 /**
- * A plan lists no links for a fault on a role, such as `@leader`.
- * @param {ScheduledFault} fault
- */
-const isPartition = ({ fault, blocked_links }) => blocked_links?.length > 0 || ["partition", "isolate"].includes(fault);
-
-/**
- * Returns the configuration with a different number of nodes or clients at the site `index`. Its run differs from the
- * start and numbers its hosts differently, so it is not a fork and has no added purchases or writes.
+ * Returns the configuration with a different number of nodes or clients at the site `index`. Its run numbers its
+ * hosts differently, so it has no added purchases or writes.
  * @param {RunConfig} config
  * @param {number} index
  * @param {Partial<SiteConfig>} change
@@ -324,7 +282,7 @@ const isPartition = ({ fault, blocked_links }) => blocked_links?.length > 0 || [
  */
 export function withSite(config, index, change) {
   const sites = sitesOf(config).map((site, other) => (other === index ? { ...site, ...change } : site));
-  return { ...config, sites, purchases: null, writes: null, fork: null };
+  return { ...config, sites, purchases: null, writes: null };
 }
 
 /**
@@ -354,7 +312,7 @@ export function buildRunRequest(config) {
 }
 
 /**
- * Returns a fork of the configuration, in which only faults that start at `at_ms` or later can be changed.
+ * Returns a fork of the configuration, whose run will be the same until `at_ms`.
  * @param {RunConfig} config
  * @param {number} at_ms
  */
@@ -365,22 +323,3 @@ export const forkConfig = (config, at_ms) => ({ ...config, fork: { at_ms, origin
  * @param {number} ms
  */
 export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?0+$/, "")} s`;
-
-/**
- * Returns the faults that are `active` at `at_ms`, and their links (keyed by their sorted node names) and nodes.
- * `others` are the active faults that have no known links or nodes, such as a fault on the leader.
- * @param {RunConfig} config
- * @param {number} at_ms
- */
-export function activeFaultsAt(config, at_ms) {
-  /** @type {Map<string, ScheduledFault>} */
-  const links = new Map();
-  /** @type {Map<string, ScheduledFault>} */
-  const nodes = new Map();
-  const active = faultsOf(config).filter((fault) => fault.at_ms <= at_ms && at_ms < endOf(fault));
-  for (const fault of active) {
-    for (const ends of fault.links ?? []) links.set([...ends].sort().join(" "), fault);
-    for (const node of fault.nodes ?? []) nodes.set(node, fault);
-  }
-  return { active, links, nodes, others: active.filter((fault) => !fault.links?.length && !fault.nodes?.length) };
-}

@@ -16,11 +16,17 @@ use std::sync::LazyLock;
 /// The HTML template, with `{{name}}` placeholders.
 pub const HTML_TEMPLATE: &str = include_str!("../pages/viewer/page.html");
 const CSS: &str = concat!(
+    include_str!("../pages/viewer/theme.css"),
+    include_str!("../pages/viewer/player.css"),
     include_str!("../pages/viewer/page.css"),
     include_str!("../pages/viewer/cluster.css"),
     include_str!("../pages/viewer/waterfall.css"),
     include_str!("../pages/viewer/raft.css")
 );
+/// The colours, font and basic controls, which every page includes before its own stylesheet.
+pub const THEME_CSS: &str = include_str!("../pages/viewer/theme.css");
+/// The stylesheet of the player's control bar.
+pub const PLAYER_CSS: &str = include_str!("../pages/viewer/player.css");
 /// The stylesheet of the cluster view, which the playground also uses.
 pub const CLUSTER_CSS: &str = include_str!("../pages/viewer/cluster.css");
 /// The stylesheet of the request waterfall, for other pages that embed one.
@@ -28,68 +34,67 @@ pub const WATERFALL_CSS: &str = include_str!("../pages/viewer/waterfall.css");
 /// The stylesheet of the Raft view, which the playground also uses.
 pub const RAFT_CSS: &str = include_str!("../pages/viewer/raft.css");
 
+/// Returns a (file name, source) pair for each of the named files in a directory of `pages/`.
+macro_rules! script_modules {
+    ($directory:literal: $($name:literal,)*) => {
+        &[$(($name, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/pages/", $directory, "/", $name))),)*]
+    };
+}
+pub(crate) use script_modules;
+
 /// The viewer's JavaScript modules as (file name, source) pairs. Other pages reuse some of them.
-pub const SCRIPT_MODULES: [(&str, &str); 40] = [
-    ("captions.mjs", include_str!("../pages/viewer/captions.mjs")),
-    ("certificate.mjs", include_str!("../pages/viewer/certificate.mjs")),
-    ("charts.mjs", include_str!("../pages/viewer/charts.mjs")),
-    ("cluster_layout.mjs", include_str!("../pages/viewer/cluster_layout.mjs")),
-    ("cluster_logs.mjs", include_str!("../pages/viewer/cluster_logs.mjs")),
-    (
-        "cluster_messages.mjs",
-        include_str!("../pages/viewer/cluster_messages.mjs"),
-    ),
-    (
-        "cluster_node_painter.mjs",
-        include_str!("../pages/viewer/cluster_node_painter.mjs"),
-    ),
-    (
-        "cluster_painter.mjs",
-        include_str!("../pages/viewer/cluster_painter.mjs"),
-    ),
-    (
-        "cluster_picture.mjs",
-        include_str!("../pages/viewer/cluster_picture.mjs"),
-    ),
-    ("cluster_scene.mjs", include_str!("../pages/viewer/cluster_scene.mjs")),
-    ("cluster_shapes.mjs", include_str!("../pages/viewer/cluster_shapes.mjs")),
-    ("cluster_view.mjs", include_str!("../pages/viewer/cluster_view.mjs")),
-    ("controls.mjs", include_str!("../pages/viewer/controls.mjs")),
-    ("decode.mjs", include_str!("../pages/viewer/decode.mjs")),
-    ("elements.mjs", include_str!("../pages/viewer/elements.mjs")),
-    ("format.mjs", include_str!("../pages/viewer/format.mjs")),
-    ("inspector.mjs", include_str!("../pages/viewer/inspector.mjs")),
-    ("log_view.mjs", include_str!("../pages/viewer/log_view.mjs")),
-    ("main.mjs", include_str!("../pages/viewer/main.mjs")),
-    ("messages.mjs", include_str!("../pages/viewer/messages.mjs")),
-    ("node_state.mjs", include_str!("../pages/viewer/node_state.mjs")),
-    ("overview.mjs", include_str!("../pages/viewer/overview.mjs")),
-    ("playback.mjs", include_str!("../pages/viewer/playback.mjs")),
-    ("playback_speed.mjs", include_str!("../pages/viewer/playback_speed.mjs")),
-    ("raft_cluster.mjs", include_str!("../pages/viewer/raft_cluster.mjs")),
-    ("raft_log_grid.mjs", include_str!("../pages/viewer/raft_log_grid.mjs")),
-    ("raft_messages.mjs", include_str!("../pages/viewer/raft_messages.mjs")),
-    ("raft_sentences.mjs", include_str!("../pages/viewer/raft_sentences.mjs")),
-    ("raft_steps.mjs", include_str!("../pages/viewer/raft_steps.mjs")),
-    ("raft_view.mjs", include_str!("../pages/viewer/raft_view.mjs")),
-    ("run_model.mjs", include_str!("../pages/viewer/run_model.mjs")),
-    ("sale_scene.mjs", include_str!("../pages/viewer/sale_scene.mjs")),
-    ("seat_sale.mjs", include_str!("../pages/viewer/seat_sale.mjs")),
-    ("svg_tree.mjs", include_str!("../pages/viewer/svg_tree.mjs")),
-    ("tables.mjs", include_str!("../pages/viewer/tables.mjs")),
-    ("timeline.mjs", include_str!("../pages/viewer/timeline.mjs")),
-    (
-        "timeline_layout.mjs",
-        include_str!("../pages/viewer/timeline_layout.mjs"),
-    ),
-    ("tour.mjs", include_str!("../pages/viewer/tour.mjs")),
-    ("view.mjs", include_str!("../pages/viewer/view.mjs")),
-    ("waterfall.mjs", include_str!("../pages/viewer/waterfall.mjs")),
-];
+pub const SCRIPT_MODULES: &[(&str, &str)] = script_modules!("viewer":
+    "captions.mjs",
+    "certificate.mjs",
+    "charts.mjs",
+    "cluster_causes.mjs",
+    "cluster_layout.mjs",
+    "cluster_logs.mjs",
+    "cluster_message_painter.mjs",
+    "cluster_messages.mjs",
+    "cluster_node_painter.mjs",
+    "cluster_painter.mjs",
+    "cluster_picture.mjs",
+    "cluster_scene.mjs",
+    "cluster_shapes.mjs",
+    "cluster_view.mjs",
+    "controls.mjs",
+    "decode.mjs",
+    "elements.mjs",
+    "format.mjs",
+    "inspector.mjs",
+    "log_view.mjs",
+    "main.mjs",
+    "messages.mjs",
+    "node_state.mjs",
+    "overview.mjs",
+    "playback.mjs",
+    "playback_speed.mjs",
+    "player_bar.mjs",
+    "raft_cluster.mjs",
+    "raft_log_grid.mjs",
+    "raft_messages.mjs",
+    "raft_sentences.mjs",
+    "raft_steps.mjs",
+    "raft_view.mjs",
+    "run_model.mjs",
+    "sale_scene.mjs",
+    "seat_sale.mjs",
+    "svg_tree.mjs",
+    "tables.mjs",
+    "theme.mjs",
+    "timeline.mjs",
+    "timeline_layout.mjs",
+    "tour.mjs",
+    "view.mjs",
+    "waterfall.mjs",
+);
 
 /// The viewer's script elements.
 static SCRIPTS: LazyLock<String> = LazyLock::new(|| {
-    let modules = SCRIPT_MODULES.map(|(name, source)| (format!("#viewer/{name}"), source));
+    let modules = SCRIPT_MODULES
+        .iter()
+        .map(|&(name, source)| (format!("#viewer/{name}"), source));
     embed_modules(modules, "#viewer/main.mjs")
 });
 
@@ -123,10 +128,10 @@ pub fn render_viewer(title: &str, data: String, summary: &str) -> String {
 
 /// Renders the picture of all partitions. `title` is plain text, and `rows` holds the rows of an HTML table.
 pub fn render_partitions(title: &str, rows: &str) -> String {
-    let style = include_str!("../pages/viewer/partitions.css");
+    let style = [THEME_CSS, include_str!("../pages/viewer/partitions.css")].concat();
     include_str!("../pages/viewer/partitions.html")
-        .replacen("{{policy}}", &content_security_policy("", style), 1)
-        .replacen("{{style}}", style, 1)
+        .replacen("{{policy}}", &content_security_policy("", &style), 1)
+        .replacen("{{style}}", &style, 1)
         .replace("{{title}}", &escape_html(title))
         .replacen("{{rows}}", rows, 1)
 }

@@ -20,10 +20,11 @@ pub enum SlideQuestion {
     Own(Question),
 }
 
-/// Fills in the placeholders in the texts and conditions of `slide`.
+/// Fills in the placeholders in the texts, the focus and the conditions of `slide`.
 pub(super) fn fill_slide(slide: &mut LessonSlide, values: &TextValues) -> Result<(), TemplateError> {
     let mut texts = vec![&mut slide.text, &mut slide.notes];
     texts.extend(&mut slide.title);
+    texts.extend(&mut slide.picture.focus);
     if let Some(SlideQuestion::Own(question)) = &mut slide.question {
         texts.extend([&mut question.prompt, &mut question.answer]);
         texts.extend(&mut question.choices);

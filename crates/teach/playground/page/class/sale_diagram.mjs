@@ -51,7 +51,8 @@ function diagramNode({ servers, stores: [store] }, server) {
     ...node,
     role,
     detail: `term ${term}`,
-    counter: pending ? { text: `${pending.copies} of ${servers.length}`, tone: "" } : null,
+    term,
+    badge: pending ? { text: `${pending.copies} of ${servers.length} copies`, tone: "" } : null,
   };
 }
 

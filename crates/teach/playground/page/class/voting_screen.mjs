@@ -1,8 +1,8 @@
 // Draws and describes the projector's screen while a class votes. Does not touch the DOM.
 import { describeStep, drawFrame, drawParagraph, HEIGHT, WIDTH } from "#slides/frame.mjs";
 import { choiceLetter } from "#slides/presentation.mjs";
-import { LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
 import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 
 /** @import { Invitation } from "#json" */
 /** @import { VotingPlayer } from "#class/voting_player.mjs" */

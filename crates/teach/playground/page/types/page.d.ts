@@ -104,14 +104,8 @@ export interface Decision {
 
 /** The elements of `index.html` whose specific types matter, by ID. */
 export interface PlaygroundElements {
-  at: HTMLInputElement;
-  "at-s": HTMLInputElement;
   "copy-link": HTMLButtonElement;
   "crash-leader": HTMLButtonElement;
-  "for-s": HTMLInputElement;
-  "fork-at": HTMLInputElement;
-  "link-kind": HTMLSelectElement;
-  "node-kind": HTMLSelectElement;
   open: HTMLInputElement;
   "open-raft": HTMLButtonElement;
   page: HTMLIFrameElement;

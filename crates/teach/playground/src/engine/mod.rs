@@ -161,8 +161,7 @@ pub(crate) struct PlannedFault {
     /// The links that the fault affects, as distinct pairs of node names. Targets that are given as a role, such as the
     /// leader, are omitted because they are resolved only during the run.
     links: BTreeSet<[String; 2]>,
-    /// The directions in which a partition blocks those links, as sender and receiver.
-    blocked_links: Vec<[String; 2]>,
+    is_partition: bool,
     /// The affected nodes.
     nodes: Vec<String>,
 }
@@ -177,15 +176,9 @@ impl PlannedFault {
         let is_node = |host: HostId| topology.all_nodes().contains(host);
 
         let mut links = BTreeSet::new();
-        let mut blocked_links = Vec::new();
         for (from, to) in effect.links() {
-            if !is_node(from) || !is_node(to) {
-                continue;
-            }
-
-            links.insert([name(from.min(to)), name(from.max(to))]);
-            if matches!(effect, FaultEffect::Partition(_)) {
-                blocked_links.push([name(from), name(to)]);
+            if is_node(from) && is_node(to) {
+                links.insert([name(from.min(to)), name(from.max(to))]);
             }
         }
         let nodes = effect.nodes().iter().map(name).collect();
@@ -194,9 +187,9 @@ impl PlannedFault {
         let for_ms = fault.for_ms.or(fault.kind.default_duration_ms());
         PlannedFault {
             description: fault.to_string(),
+            is_partition: fault.kind.is_partition(),
             fault: Fault { for_ms, ..fault },
             links,
-            blocked_links,
             nodes,
         }
     }
@@ -430,7 +423,6 @@ mod tests {
         let page = [
             include_str!("../../page/run_config.mjs"),
             include_str!("../../page/main.mjs"),
-            include_str!("../../page/fault_diagram.mjs"),
         ];
         // The exceptions are also the names of two fields and of two buttons.
         for name in FaultKind::NAMES

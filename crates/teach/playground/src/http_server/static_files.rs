@@ -26,7 +26,6 @@ pub(super) const STATIC_FILES: &[(&str, &str, &str)] = &[
     page_file!("copy_link.mjs", JAVASCRIPT),
     page_file!("engine.mjs", JAVASCRIPT),
     page_file!("fault_actions.mjs", JAVASCRIPT),
-    page_file!("fault_diagram.mjs", JAVASCRIPT),
     page_file!("headline.mjs", JAVASCRIPT),
     page_file!("lesson.css", CSS),
     page_file!("lesson.mjs", JAVASCRIPT),

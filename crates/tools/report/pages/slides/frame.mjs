@@ -1,8 +1,10 @@
 // Draws one frame of a slide as SVG. The screen, the handout and exported files all show it. Does not touch the DOM.
-import { choiceLetter, timeOf } from "#slides/presentation.mjs";
-import { describeCluster, drawCluster, LIGHT_THEME as THEME } from "#viewer/cluster_picture.mjs";
-import { BOLD_WIDTH_FACTOR } from "#viewer/cluster_shapes.mjs";
+import { choiceLetter, diagramOf, timeOf } from "#slides/presentation.mjs";
+import { layoutCluster } from "#viewer/cluster_layout.mjs";
+import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
+import { BOLD_WIDTH_FACTOR, crown } from "#viewer/cluster_shapes.mjs";
 import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
+import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 
 /** @import { FrameOptions, Playhead, Slide, Step } from "#slides/types.d.ts" */
 /** @typedef {{ x: number, y: number, width: number, height: number }} Area */
@@ -13,17 +15,26 @@ export const HEIGHT = 720;
 const MIN_FONT_SIZE = 22;
 const LINE_HEIGHT = 1.18;
 
-const HEADING = { x: 20, y: 10, width: 1120, height: 82 };
-const PAGE_NUMBER = { x: 1260, y: 42 };
+const MARGIN = 40;
+const CONTENT = { x: MARGIN, width: WIDTH - 2 * MARGIN };
+const HEADING = { x: MARGIN, y: 22, width: 1110, height: 84 };
+const PAGE_NUMBER = { x: WIDTH - MARGIN, y: 72 };
 const PANEL_TITLE_HEIGHT = 36;
-const PANEL_GAP = 44;
-const PICTURES = { x: 12, y: 134, width: 1256, height: 440 };
-const CHOICES = { x: 12, y: 582, width: 1256, height: 58 };
-const NARRATION = { x: 20, y: 644, width: 1240, height: 70 };
+const PANEL_GAP = 32;
+const PICTURES = { ...CONTENT, y: 150, height: 444 };
+const CHOICES = { ...CONTENT, y: 608, height: 60 };
+const NARRATION = { ...CONTENT, y: 604, height: 86 };
+const HINT = { ...CONTENT, y: 672, height: 34 };
+
+const TITLE_CROWN = { x: 120, y: 120, width: 136, height: 80 };
+const TITLE = { x: 120, y: 220, width: 1040, height: 150 };
+const SUBTITLE = { ...TITLE, y: 380, height: 110 };
+const PROJECT_NAME = { ...TITLE, y: 530, height: 40 };
 
 const GAP = 16;
 /** The room in a choice for its letter, and again for its votes. */
 const CHOICE_MARGIN = 46;
+const MAX_ANSWER_WIDTH = 440;
 
 /**
  * Returns the frame of a step.
@@ -33,8 +44,7 @@ const CHOICE_MARGIN = 46;
 export function drawFrame(step, { playhead = null, votes = null, hint = "" } = {}) {
   const { slide } = step;
   const showsResult = step.phase === "result" && !playhead;
-  const answer = showsResult ? slide.question?.answer : null;
-  const hasFreeRow = !(slide.question && showsResult);
+  const isTitleSlide = slide.panels.length === 0;
 
   const attributes = {
     xmlns: "http://www.w3.org/2000/svg",
@@ -43,18 +53,30 @@ export function drawFrame(step, { playhead = null, votes = null, hint = "" } = {
     "aria-label": playhead ? slide.heading : `${describeStep(step)} ${describePictures(step)}`,
     "font-family": FONT_FAMILY,
   };
+  const contents = isTitleSlide
+    ? drawTitleSlide(slide)
+    : [
+        drawParagraph(slide.heading, HEADING, { size: 34, isBold: true }),
+        drawPageNumber(slide),
+        drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }),
+        showsResult ? drawResult(slide, votes) : slide.question && drawChoices(slide.question.choices, votes),
+      ];
   return shape(
     "svg",
     attributes,
     shape("rect", { width: WIDTH, height: HEIGHT, fill: THEME.paper }),
-    drawParagraph(slide.heading, HEADING, { size: 34, isBold: true }),
-    drawPageNumber(slide),
-    drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }),
-    slide.question && drawChoices(slide.question.choices, answer, votes),
-    showsResult && drawParagraph(slide.text, NARRATION, { size: 28 }),
-    hasFreeRow && drawParagraph(hint, slide.question ? NARRATION : CHOICES, { size: MIN_FONT_SIZE, fill: THEME.faint }),
+    contents,
+    (isTitleSlide || !showsResult) && drawParagraph(hint, HINT, { size: MIN_FONT_SIZE, fill: THEME.faint }),
   );
 }
+
+/** @param {Slide} slide */
+const drawTitleSlide = ({ heading, text }) => [
+  [0, 1].map((place) => crown({ ...TITLE_CROWN, x: TITLE_CROWN.x + place * 1.3 * TITLE_CROWN.width }, {})),
+  drawParagraph(heading, TITLE, { size: 84, isBold: true }),
+  drawParagraph(text, SUBTITLE, { size: 38 }),
+  drawParagraph("schism", PROJECT_NAME, { size: 30, isBold: true, fill: THEME.accent }),
+];
 
 /**
  * Returns the text with which a step is announced to a screen reader.
@@ -71,7 +93,11 @@ export function describeStep({ slide, phase }) {
 
 /** @param {Step} step */
 function describePictures(step) {
-  return step.slide.panels.map(({ title, run }) => `${title}: ${describeCluster(run, timeOf(step))}`).join(" ");
+  const { slide } = step;
+  const playhead = { t: timeOf(step), speed: 0 };
+  return slide.panels
+    .map(({ title, run }) => `${title}: ${describeDiagram(diagramOf(slide, run, playhead))}`)
+    .join(" ");
 }
 
 /** @param {Slide} slide */
@@ -85,51 +111,75 @@ function drawPageNumber({ number, total }) {
  * @param {Slide} slide
  * @param {Playhead} playhead
  */
-export function drawPanels({ panels }, { t, speed }) {
-  const width = (PICTURES.width + PANEL_GAP) / panels.length - PANEL_GAP;
-  const titleArea = { x: GAP / 2, y: -PANEL_TITLE_HEIGHT, width: width - GAP, height: PANEL_TITLE_HEIGHT };
+export function drawPanels(slide, playhead) {
+  const width = (PICTURES.width + PANEL_GAP) / slide.panels.length - PANEL_GAP;
+  const titleArea = { x: 0, y: -PANEL_TITLE_HEIGHT, width, height: PANEL_TITLE_HEIGHT };
 
-  return panels.map(({ title, run }, index) =>
-    shape(
+  return slide.panels.map(({ title, run }, index) => {
+    const diagram = diagramOf(slide, run, playhead);
+    const layout = layoutCluster(diagram, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE });
+    return shape(
       "g",
       { transform: `translate(${PICTURES.x + index * (width + PANEL_GAP)} ${PICTURES.y})` },
-      shape("rect", { ...titleArea, x: 0, width, rx: 6, fill: THEME.ink }),
-      drawParagraph(title, titleArea, { size: 26, isBold: true, fill: THEME.paper }),
-      drawCluster(run, t, {
-        width,
-        height: PICTURES.height,
-        minFontSize: MIN_FONT_SIZE,
-        speed,
-        hidesAvailability: true,
-      }),
-    ),
-  );
+      shape("rect", { ...titleArea, y: titleArea.y - 3, height: 3, fill: THEME.ink }),
+      drawParagraph(title, titleArea, { size: 26, isBold: true, fill: THEME.accent }),
+      paintCluster(diagram, layout, THEME),
+    );
+  });
 }
 
 /**
  * @param {string[]} choices
- * @param {number | null} answer The choice to mark as correct.
  * @param {number[] | null} votes
  */
-function drawChoices(choices, answer, votes) {
+function drawChoices(choices, votes) {
   const width = (CHOICES.width + GAP) / choices.length - GAP;
-
   return choices.map((text, index) => {
     const area = { ...CHOICES, x: CHOICES.x + index * (width + GAP), width };
-    const letterArea = { ...area, x: area.x + GAP };
-    const textArea = { ...area, x: area.x + CHOICE_MARGIN, width: width - 2 * CHOICE_MARGIN };
-    const isAnswer = index === answer;
-    const fill = isAnswer ? THEME.paper : THEME.ink;
-
-    return shape(
-      "g",
-      {},
-      shape("rect", { ...area, rx: 8, fill: isAnswer ? THEME.good : "none", stroke: THEME.faint }),
-      votes && drawVotes(votes, index, area, fill),
-      drawParagraph(choiceLetter(index), letterArea, { size: 26, isBold: true, fill }),
-      drawParagraph(text, textArea, { size: 26, fill }),
-    );
+    return drawChoice(text, index, area, votes);
   });
+}
+
+/**
+ * Draws the narration, after the answer if the slide has a question.
+ * @param {Slide} slide
+ * @param {number[] | null} votes
+ */
+function drawResult({ question, text }, votes) {
+  if (!question) return drawParagraph(text, NARRATION, { size: 30 });
+
+  const answer = question.choices[question.answer];
+  const width = Math.min(MAX_ANSWER_WIDTH, estimateTextWidth(answer, 26) + 2 * CHOICE_MARGIN + GAP);
+  const area = { ...CHOICES, y: NARRATION.y + (NARRATION.height - CHOICES.height) / 2, width };
+  const indent = width + 1.5 * GAP;
+  return [
+    drawChoice(answer, question.answer, area, votes, THEME.accent),
+    drawParagraph(text, { ...NARRATION, x: NARRATION.x + indent, width: NARRATION.width - indent }, { size: 30 }),
+  ];
+}
+
+/**
+ * @param {string} text
+ * @param {number} index
+ * @param {Area} area
+ * @param {number[] | null} votes
+ * @param {string} [background]
+ */
+function drawChoice(text, index, area, votes, background) {
+  const fill = background ? THEME.paper : THEME.ink;
+  const textArea = { ...area, x: area.x + CHOICE_MARGIN + GAP, width: area.width - 2 * CHOICE_MARGIN };
+  return shape(
+    "g",
+    {},
+    shape("rect", { ...area, rx: 8, fill: background ?? "none", stroke: background ?? THEME.faint }),
+    votes && drawVotes(votes, index, area, fill),
+    shape("path", {
+      d: `M${area.x + CHOICE_MARGIN - 2} ${area.y}v${area.height}`,
+      stroke: background ? fill : THEME.faint,
+    }),
+    drawParagraph(choiceLetter(index), { ...area, x: area.x + 13 }, { size: 26, isBold: true, fill }),
+    drawParagraph(text, textArea, { size: 26, fill }),
+  );
 }
 
 /**

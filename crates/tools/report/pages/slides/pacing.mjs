@@ -1,4 +1,5 @@
 // The pace at which a slide plays: slowly while something happens in the picture, and fast in between.
+import { ALL_LAYERS } from "#viewer/cluster_picture.mjs";
 import { stepTimes } from "#viewer/playback_speed.mjs";
 
 /** @import { Playhead, Slide } from "#slides/types.d.ts" */
@@ -15,8 +16,9 @@ const MAX_SLIDE_MS = 8000;
  * @param {Slide} slide
  * @returns {(elapsedMs: number) => Playhead | null}
  */
-export function paceSlide({ panels, from, until }) {
-  const events = stepTimes(panels.map(({ run }) => run)).filter((t) => from < t && t < until);
+export function paceSlide({ panels, picture, from, until }) {
+  const runs = panels.map(({ run }) => run);
+  const events = stepTimes(runs, picture.layers ?? ALL_LAYERS).filter((t) => from < t && t < until);
   const times = [from, ...events, until];
 
   const intervals = times.slice(1).map((end, index) => {

@@ -1,12 +1,14 @@
 // Decodes a presentation, and divides it into steps. Does not touch the DOM.
 
+import { frameAt } from "#viewer/cluster_picture.mjs";
 import { withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
 /** @import { PageData, Presentation } from "#json" */
-/** @import { Slide, Step } from "#slides/types.d.ts" */
+/** @import { Playhead, Slide, Step } from "#slides/types.d.ts" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
 
 const NS_PER_MS = 1e6;
 
@@ -48,6 +50,33 @@ export function stepsOf(slide) {
   /** @type {Step} */
   const result = { slide, phase: "result" };
   return slide.question ? [{ slide, phase: "question" }, result] : [result];
+}
+
+/**
+ * Returns the diagram of one of a slide's runs. The messages since the start of the slide stay as arrows.
+ * @param {Slide} slide
+ * @param {Run} run
+ * @param {Playhead} playhead
+ */
+export function diagramOf({ picture, from }, run, { t, speed }) {
+  const { diagram } = frameAt(run, t, { speed, since: from, layers: picture.layers, focus: picture.focus });
+  diagram.groups = Object.entries(picture.groups).map(([name, members]) => ({
+    name,
+    nodes: members.map((member) => run.names.indexOf(member)),
+  }));
+
+  for (const site of diagram.sites) {
+    // The sites that are unavailable can be the answer to a question.
+    site.isUnavailable = false;
+    for (const node of site.nodes) {
+      // Only the entries that decide who owns the seat on sale are worth their words.
+      if (run.scene.featured) node.log = node.log.filter(({ isMuted }) => !isMuted);
+
+      const isShared = diagram.groups.filter(({ nodes }) => nodes.includes(node.id)).length > 1;
+      if (isShared) node.badge = { text: "in both", tone: "" };
+    }
+  }
+  return diagram;
 }
 
 /**

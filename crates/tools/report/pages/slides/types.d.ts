@@ -3,7 +3,8 @@
 import type { CheckedSlide } from "#json";
 import type { Run } from "#viewer/types/model.d.ts";
 
-export interface Slide extends Pick<CheckedSlide, "heading" | "question" | "text" | "notes"> {
+export interface Slide
+  extends Pick<CheckedSlide, "heading" | "picture" | "question" | "text" | "notes" | "notes_table"> {
   /** The position of the slide, from 1 to `total`. */
   number: number;
   total: number;
@@ -30,6 +31,6 @@ export interface FrameOptions {
   playhead?: Playhead | null;
   /** The number of votes for each choice. */
   votes?: number[] | null;
-  /** A line about the controls, for the row that the step leaves free. */
+  /** A line about the controls, which a result leaves no room for. */
   hint?: string;
 }

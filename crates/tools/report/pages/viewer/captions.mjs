@@ -36,12 +36,6 @@ export function claimsOf(scene) {
     return [...scene.saleClaims, ...leadershipDuringSale(scene, leadership)].slice(0, MAX_CLAIMS);
   }
 
-  const isIntroduction =
-    run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
-  if (isIntroduction) {
-    return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
-  }
-
   /** @param {number} node */
   const isMentioned = (node) => leadership.some((claim) => claim.kind === "leader_down" && claim.node === node);
   const claims = [
@@ -412,11 +406,6 @@ const CLAIM_SENTENCES = {
   links_down: ["", ({ count }) => `${formatCount(count, "link")} between nodes ${choose(count, "is", "are")} down.`],
   client_links_down: ["", () => "Some clients are disconnected from some nodes."],
   running: ["", () => "All nodes are running."],
-  quorum_rule: [
-    "",
-    ({ voters }, run) => `A sale needs a quorum: ${formatVotes({ votes: Math.floor(voters / 2) + 1, voters }, run)}.`,
-  ],
-  standby_rule: ["", () => "The primary sells seats. A standby keeps a copy."],
   wants: ["", ({ purchase }) => `${purchase.clientName} wants seat ${purchase.seat}.`],
   waits: [
     "grey",

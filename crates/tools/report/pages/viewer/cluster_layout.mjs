@@ -4,7 +4,7 @@
 
 /** @import { Box, Point } from "#viewer/types/dom.d.ts" */
 /** @import { Curve, DiagramColumn, ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { DiagramRow, ClusterSite, DiagramSize } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { ClusterSite, DiagramMessage, DiagramRow, DiagramSize } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** Font sizes in pixels: the default size below which clients are omitted, and the largest size. */
 const FONT_SIZE = { comfortable: 16, max: 32 };
@@ -13,14 +13,20 @@ const MAX_CLIENTS_PER_SITE = 5;
 export const TITLE_HEIGHT = 1.35;
 const SITE_GAP = 0.5;
 const PADDING = 0.4;
-/** The space inside a site for the links between its nodes. */
+/** The smallest spaces between a site and the middle, and inside a site for the links between its nodes. */
+const MIDDLE_MARGIN = 1.1;
 const LOCAL_LINKS_WIDTH = 2;
+/** The distance of an arrow's ends from those of its link, so that the two directions do not coincide. */
+const LANE_OFFSET = 0.3;
 /** The size of a node or ticket, and the smallest height of its row. */
 const NODE = { width: 4.2, height: 2.5, row: 4.4 };
 const TABLE_NODE = { width: 6.2, height: 1.6, row: 2.1 };
 const TICKET = { width: 4.8, height: 1.45, row: 1.75 };
+const TABLE_TICKET = { ...TICKET, width: TABLE_NODE.width };
 /** The widths of the columns of a table of logs. */
-export const TABLE_WIDTHS = { links: 3.2, crown: 1.6, cell: 1.65, counter: 4.5, deleted: 3.6 };
+export const TABLE_WIDTHS = { links: 3.2, crown: 1.6, cell: 1.65, gap: 4.5, deleted: 3.6 };
+/** The most by which the links of a table are widened, for the labels of messages. */
+const MAX_EXTRA_LINKS_WIDTH = 6;
 /** The factor by which rows may grow to fill the height. */
 const MAX_STRETCH = 1.4;
 
@@ -112,14 +118,14 @@ export const requiredHeight = (diagram, maxClients = 1) =>
  */
 function widthRange(diagram) {
   if (diagram.logColumns) {
-    const { links, crown, cell, counter, deleted } = TABLE_WIDTHS;
+    const { links, crown, cell, gap, deleted } = TABLE_WIDTHS;
     const cells = cell * diagram.logColumns;
-    const min = links + TABLE_NODE.width + crown + cells + counter + deleted + 2 * PADDING;
-    return { min, max: min + cells };
+    const min = links + TABLE_NODE.width + crown + cells + gap + deleted + 2 * PADDING;
+    return { min, max: min + MAX_EXTRA_LINKS_WIDTH + cells };
   }
 
   const hasSideContent = diagram.sites.some(({ nodes, clients }) => clients?.length || nodes.some(({ log }) => log));
-  return hasSideContent ? { min: 28, max: 38 } : { min: 20, max: 26 };
+  return hasSideContent ? { min: 26.5, max: 44 } : { min: 20, max: 36 };
 }
 
 /**
@@ -129,19 +135,24 @@ function widthRange(diagram) {
  * @param {DiagramSize} size
  * @returns {ClusterLayout}
  */
-export function layoutCluster(diagram, { width, height, minFontSize = FONT_SIZE.comfortable }) {
+export function layoutCluster(diagram, size) {
+  const { width, height, minFontSize = FONT_SIZE.comfortable, maxFontSize = FONT_SIZE.max } = size;
   const widths = widthRange(diagram);
-  const largestFont = Math.min(Math.max(FONT_SIZE.max, minFontSize), width / widths.min);
+  const largestFont = Math.min(Math.max(maxFontSize, minFontSize), width / widths.min);
   const availableHeight = height / Math.min(minFontSize, largestFont);
 
+  // A conflict needs both of its receipts, even if they are in one site.
+  const conflicting = diagram.sites.map(({ clients = [] }) => clients.filter(({ ticket }) => ticket?.tone === "bad"));
+  const minClients = Math.max(1, ...conflicting.map(({ length }) => length));
   let maxClients = MAX_CLIENTS_PER_SITE;
-  while (maxClients > 1 && requiredHeight(diagram, maxClients) > availableHeight) maxClients -= 1;
+  while (maxClients > minClients && requiredHeight(diagram, maxClients) > availableHeight) maxClients -= 1;
 
   const required = requiredHeight(diagram, maxClients);
   // Slightly smaller text leaves space between the rows.
   const spaciousFont = Math.max(minFontSize, (0.88 * height) / required);
   const em = Math.min(largestFont, spaciousFont, height / required);
-  const stretch = Math.min(MAX_STRETCH, height / (required * em));
+  // If the text is kept small, the space between the rows is for labels.
+  const stretch = Math.min(size.maxFontSize ? Infinity : MAX_STRETCH, height / (required * em));
   const bounds = boxAround({ x: width / 2, y: height / 2 }, Math.min(width, widths.max * em), required * em * stretch);
 
   const middle = diagram.logColumns ? bounds.x : width / 2;
@@ -167,17 +178,20 @@ export function layoutCluster(diagram, { width, height, minFontSize = FONT_SIZE.
  * @returns {DiagramColumn[]}
  */
 function measureColumns(diagram, { em, bounds, middle }) {
+  const spareWidth = bounds.width - widthRange(diagram).min * em;
   if (diagram.logColumns) {
-    return [{ outward: 1, inner: middle, outer: middle + bounds.width, port: middle + TABLE_WIDTHS.links * em }];
+    const port = middle + TABLE_WIDTHS.links * em + Math.min(spareWidth / 2, MAX_EXTRA_LINKS_WIDTH * em);
+    return [{ outward: 1, inner: middle, outer: middle + bounds.width, port }];
   }
 
-  const spareWidth = bounds.width - widthRange(diagram).min * em;
-  const margin = 1.1 * em + 0.3 * spareWidth;
+  // Most of the spare width goes to the links, whose messages have labels.
+  const margin = MIDDLE_MARGIN * em + 0.15 * spareWidth;
+  const localWidth = LOCAL_LINKS_WIDTH * em + 0.2 * spareWidth;
   return [-1, 1].map((outward) => ({
     outward,
     inner: middle + outward * margin,
     outer: middle + (outward * bounds.width) / 2,
-    port: middle + outward * (margin + LOCAL_LINKS_WIDTH * em),
+    port: middle + outward * (margin + localWidth),
   }));
 }
 
@@ -206,8 +220,9 @@ function placeSites(diagram, layout, column, sites, stretch) {
 
     // In a table, the logs directly follow the heading with their indexes.
     const clientsTop = diagram.logColumns ? panel.y + nodesHeight : panel.y;
+    const ticket = diagram.logColumns ? TABLE_TICKET : TICKET;
     for (const [index, { id }] of site.clients.toSorted((a, b) => a.id - b.id).entries()) {
-      layout.clients.set(id, placeRow(column, clientsTop + index * clientHeight, clientHeight, TICKET, em));
+      layout.clients.set(id, placeRow(column, clientsTop + index * clientHeight, clientHeight, ticket, em));
     }
 
     const nodesTop = diagram.logColumns ? panel.y : panel.y + clientsHeight;
@@ -230,7 +245,7 @@ function placeSites(diagram, layout, column, sites, stretch) {
  */
 function placeRow(column, top, height, size, em) {
   const { port, outer, outward } = column;
-  // The counter below a node needs more space than the crown above it.
+  // The badge below a node needs more space than the crown above it.
   const y = top + height / 2 - (size === NODE ? 0.15 * em : 0);
   const bodyEnd = port + outward * size.width * em;
   const padding = outward * PADDING * em;
@@ -266,6 +281,48 @@ export function curveBetween({ bounds, middle }, from, to) {
 export const linkCurve = (layout, [a, b]) => curveBetween(layout, layout.nodes.get(a), layout.nodes.get(b));
 
 /**
+ * Returns the path of a message, or null if one of its hosts is not drawn. That of a dropped message ends at the first
+ * of the `barriers` on its way, or else at the fraction `dropPlace`.
+ * @param {ClusterLayout} layout
+ * @param {DiagramMessage} message
+ * @param {Point[][]} barriers
+ * @param {number} dropPlace
+ * @returns {Curve | null}
+ */
+export function messagePath(layout, { from, to, isDropped }, barriers, dropPlace) {
+  const [sender, receiver] = [from, to].map(({ node, client }) => layout.nodes.get(node) ?? layout.clients.get(client));
+  if (!sender || !receiver) return null;
+
+  const offset = LANE_OFFSET * layout.em;
+  const curve = curveBetween(layout, { ...sender, y: sender.y - offset }, { ...receiver, y: receiver.y + offset });
+  if (!isDropped) return curve;
+
+  /** @param {Point} point */
+  const isAtBarrier = ({ x, y }) =>
+    barriers.some(([a, b]) => isBetween(x, a.x, b.x, 2 * offset) && isBetween(y, a.y, b.y, 2 * offset));
+  for (let fraction = 0.1; fraction < 0.9; fraction += 0.005) {
+    if (isAtBarrier(pointOnCurve(curve, fraction))) return startOfCurve(curve, fraction);
+  }
+  return startOfCurve(curve, dropPlace);
+}
+
+/** @type {(value: number, a: number, b: number, tolerance: number) => boolean} */
+const isBetween = (value, a, b, tolerance) => Math.min(a, b) - tolerance < value && value < Math.max(a, b) + tolerance;
+
+/**
+ * Returns the part of a curve up to a fraction, by de Casteljau's algorithm.
+ * @param {Curve} curve
+ * @param {number} fraction
+ * @returns {Curve}
+ */
+export function startOfCurve(curve, fraction) {
+  /** @type {(a: Point, b: Point) => Point} */
+  const between = (a, b) => ({ x: a.x + (b.x - a.x) * fraction, y: a.y + (b.y - a.y) * fraction });
+  const first = between(curve[0], curve[1]);
+  return [curve[0], first, between(first, between(curve[1], curve[2])), pointOnCurve(curve, fraction)];
+}
+
+/**
  * @param {Curve} curve
  * @param {number} fraction
  * @returns {Point}
@@ -289,14 +346,15 @@ export function linkAnchor(layout, link) {
 }
 
 /**
- * Returns the link that is nearest to a point, or null if none is near.
+ * Returns the one of `links` that is nearest to a point, or null if none is near.
  * @param {ClusterLayout} layout
+ * @param {number[][]} links
  * @param {Point} point
  */
-export function findLinkAt(layout, point) {
+export function findLinkAt(layout, links, point) {
   let nearest = null;
   let shortest = layout.em / 2;
-  for (const link of nodePairs([...layout.nodes.keys()].sort((a, b) => a - b))) {
+  for (const link of links) {
     const curve = linkCurve(layout, link);
     for (let fraction = 0; fraction <= 1; fraction += 0.02) {
       const { x, y } = pointOnCurve(curve, fraction);

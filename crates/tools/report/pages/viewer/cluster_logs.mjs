@@ -153,6 +153,16 @@ function appliedWritesAt(run, node, t) {
 }
 
 /**
+ * Returns the voters at time `t`, their number, and how many are a quorum.
+ * @param {Run} run
+ * @param {number} t
+ */
+export function countVoters(run, t) {
+  const nodes = run.voterSets.findLast((set) => set.t <= t)?.voters ?? run.nodes;
+  return { nodes, voters: nodes.length, quorum: Math.floor(nodes.length / 2) + 1 };
+}
+
+/**
  * Returns how many voters store an entry of a Raft log at time `t`, and how many are a quorum.
  * @param {Run} run
  * @param {LogRecord} entry
@@ -160,7 +170,7 @@ function appliedWritesAt(run, node, t) {
  */
 export function countCopies(run, { index, term }, t) {
   const states = run.scene.logs.replay.at(t);
-  const voters = run.voterSets.findLast((set) => set.t <= t)?.voters ?? run.nodes;
-  const holders = voters.filter((node) => states.get(node).log[index]?.term === term);
-  return { copies: holders.length, voters: voters.length, quorum: Math.floor(voters.length / 2) + 1 };
+  const { nodes, voters, quorum } = countVoters(run, t);
+  const holders = nodes.filter((node) => states.get(node).log[index]?.term === term);
+  return { copies: holders.length, voters, quorum };
 }

@@ -1,37 +1,44 @@
-// Turns a `ClusterDiagram` into SVG shapes, or into text for a screen reader. Blue marks a leader, green a receipt, red
-// a fault or violation, and grey unavailability.
+// Turns a `ClusterDiagram` into SVG shapes, or into text for a screen reader. Blue marks a leader and its
+// heartbeats, purple an election, orange a timer, green a receipt, red a fault or violation, and grey unavailability.
 
 import {
   boxAround,
+  centreOf,
   curveBetween,
   linkAnchor,
   linkCurve,
   nodePairs,
   nodesOf,
   partitionSegments,
-  pointOnCurve,
   TITLE_HEIGHT,
 } from "#viewer/cluster_layout.mjs";
+import { overlaps, paintMessage, paintMessageLabel, placeMessages } from "#viewer/cluster_message_painter.mjs";
 import { paintNode, paintTableHeadings } from "#viewer/cluster_node_painter.mjs";
 import {
   badge,
   cross,
   curvePath,
   dashes,
+  emphasis,
   label,
   person,
   strikeThrough,
+  textWidth,
   ticketOutline,
   toneColour,
 } from "#viewer/cluster_shapes.mjs";
 import { capitalizeSentence, formatList } from "#viewer/format.mjs";
 import { partitionSides } from "#viewer/run_model.mjs";
-import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
+import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 
-/** @import { Box } from "#viewer/types/dom.d.ts" */
+/** @import { Box, Point } from "#viewer/types/dom.d.ts" */
 /** @import { ClusterDiagram, ClusterLayout } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { DiagramClient, DiagramEntry, Paint } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { DiagramMessage, DiagramNode, DiagramTheme, DiagramTicket } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramNode, DiagramTheme, DiagramTicket } from "#viewer/types/cluster_diagram.d.ts" */
+
+/** The height of the label of a conflict, in multiples of its font size, which is larger where there is space. */
+const CONFLICT_LABEL_HEIGHT = 1.5;
+const MAX_CONFLICT_LABEL_SCALE = 1.6;
 
 /**
  * Paints a diagram as a `g` element that needs no stylesheet.
@@ -42,19 +49,20 @@ import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 export function paintCluster(diagram, layout, theme) {
   const { em } = layout;
   const paint = { diagram, layout, theme, em };
-  const sides = sidesOf(diagram);
   const clients = layout.sites.flatMap(({ site }) => site.clients);
+  const { links, barriers, messages } = placeNetwork(paint);
 
   const layers = [
     layout.sites.map((site) => paintSite(paint, site)),
+    diagram.groups?.map((group, index) => paintGroup(paint, group, index)),
     diagram.logColumns ? paintTableHeadings(paint) : [],
-    sides.flatMap(nodePairs).map((link) => paintLink(paint, link)),
-    sides.length > 1 && paintPartition(paint, sides),
-    paintConflictLines(paint, clients),
-    diagram.messages?.map((message) => paintMessage(paint, message)),
+    links.map((link) => paintLink(paint, link)),
+    barriers.length > 0 && paintPartition(paint, barriers),
+    messages.map((placement) => paintMessage(paint, placement)),
     nodesOf(diagram).map((node) => paintNode(paint, node)),
+    messages.map((placement) => placement.box && paintMessageLabel(paint, placement)),
+    paintConflict(paint, clients),
     clients.map((client) => paintClient(paint, client)),
-    diagram.linkLabels?.map((linkLabel) => paintLinkLabel(paint, linkLabel)),
   ];
   const defaults = {
     "font-family": FONT_FAMILY,
@@ -70,6 +78,28 @@ export function paintCluster(diagram, layout, theme) {
     defaults,
     layers.map((layer) => shape("g", {}, layer)),
   );
+}
+
+/**
+ * Returns the links that are drawn, the segments of the partition line, and the places of the messages.
+ * @param {Paint} paint
+ */
+export function placeNetwork(paint) {
+  const { diagram, layout } = paint;
+  const sides = sidesOf(diagram);
+  const barriers = sides.length > 1 ? partitionSegments(layout, sides) : [];
+
+  const rows = [...layout.nodes.values(), ...layout.clients.values()];
+  // A row's crown and badge are above and below its body.
+  const occupied = rows.map(({ body, side }) =>
+    boxAround(centreOf(body), body.width, Math.min(side.height, body.height + 3 * layout.em)),
+  );
+  const holders = conflictingRows(
+    paint,
+    layout.sites.flatMap(({ site }) => site.clients),
+  );
+  if (holders.length > 1) occupied.push(placeConflictLabel(paint, holders));
+  return { links: sides.flatMap(nodePairs), barriers, messages: placeMessages(paint, barriers, occupied) };
 }
 
 /** @param {ClusterDiagram} diagram */
@@ -96,10 +126,44 @@ function paintSite(paint, { site, title, panel, column }) {
   const titleBox = diagram.logColumns ? { ...title, x: title.x + 1.2 * em, width: 4 * em } : title;
   const isNamed = !diagram.logColumns || diagram.sites.length > 1;
   const align = diagram.logColumns || column.outward < 0 ? "left" : "right";
-  return [
+  return shape(
+    "g",
+    { "data-site": site.name },
     shape("rect", { ...panel, rx: em * 0.6, ...background }),
     isNamed && label(paint, site.name, titleBox, { fill: theme.ink, isBold: true, align }),
-  ];
+  );
+}
+
+/**
+ * Paints a translucent area around the nodes of a group, and its name on or beside that area.
+ * @param {Paint} paint
+ * @param {ClusterDiagram["groups"][number]} group
+ * @param {number} index
+ */
+function paintGroup(paint, { name, nodes }, index) {
+  const { layout, em } = paint;
+  const tone = index % 2 ? "vote" : "good";
+  const colour = toneColour(paint, tone);
+  const rows = nodes.map((node) => layout.nodes.get(node));
+  const corners = rows.map(({ body }) => centreOf(body));
+  /** @param {keyof Point} axis */
+  const mean = (axis) => corners.reduce((sum, corner) => sum + corner[axis], 0) / corners.length;
+  const centre = { x: mean("x"), y: mean("y") };
+  /** @param {Point} corner */
+  const angle = ({ x, y }) => Math.atan2(y - centre.y, x - centre.x);
+  const points = corners.toSorted((a, b) => angle(a) - angle(b)).map(({ x, y }) => `${x} ${y}`);
+
+  const width = textWidth(paint, name) + em;
+  const onArea = boxAround(centre, width, 1.5 * em);
+  const besideArea = { ...onArea, x: onArea.x + rows[0].column.outward * (2.5 * em + width / 2) };
+  const coversNode = [...layout.nodes.values()].some(({ body }) => overlaps(body, onArea));
+  const area = { fill: colour, stroke: colour, "stroke-width": 5.4 * em, "stroke-linecap": "round", opacity: 0.22 };
+  return shape(
+    "g",
+    { "data-group": name },
+    shape("path", { d: `M${points.join("L")}z`, ...area }),
+    badge(paint, { text: name, tone }, coversNode ? besideArea : onArea),
+  );
 }
 
 /**
@@ -109,7 +173,9 @@ function paintSite(paint, { site, title, panel, column }) {
 function paintLink(paint, link) {
   const { diagram, layout, theme } = paint;
   const curve = linkCurve(layout, link);
-  if (!isBlocked(diagram, link)) return curvePath(curve, { stroke: theme.faint, opacity: 0.35 });
+  // The links would distract from a group.
+  if (diagram.groups?.length) return null;
+  if (!isBlocked(diagram, link)) return curvePath(curve, { stroke: theme.faint, opacity: 0.2 });
 
   return [
     curvePath(curve, { stroke: theme.bad, "stroke-dasharray": dashes(paint) }),
@@ -119,21 +185,11 @@ function paintLink(paint, link) {
 
 /**
  * @param {Paint} paint
- * @param {ClusterDiagram["linkLabels"][number]} linkLabel
+ * @param {Point[][]} barriers
  */
-function paintLinkLabel(paint, linkLabel) {
-  const { layout, em } = paint;
-  const centre = pointOnCurve(linkCurve(layout, linkLabel.link), 0.5);
-  return badge(paint, linkLabel, boxAround(centre, estimateTextWidth(linkLabel.text, em) + em, 1.3 * em));
-}
-
-/**
- * @param {Paint} paint
- * @param {number[][]} sides
- */
-function paintPartition(paint, sides) {
+function paintPartition(paint, barriers) {
   const { diagram, layout, theme, em } = paint;
-  const segments = partitionSegments(layout, sides).map(([from, to]) => `M${from.x} ${from.y}L${to.x} ${to.y}`);
+  const segments = barriers.map(([from, to]) => `M${from.x} ${from.y}L${to.x} ${to.y}`);
   const line = { stroke: theme.bad, "stroke-width": em * 0.15, "stroke-dasharray": `${em * 0.5} ${em * 0.3}` };
 
   const blocked = new Set(diagram.blockedLinks.map(String));
@@ -141,47 +197,59 @@ function paintPartition(paint, sides) {
   const width = 4.4 * em;
   const x = Math.max(layout.bounds.x, layout.middle - width / 2);
   const box = { x, y: layout.bounds.y, width, height: TITLE_HEIGHT * em };
-  return [
+  return shape(
+    "g",
+    { "data-partition": "" },
     shape("path", { d: segments.join(""), ...line }),
     label(paint, isOneWay ? "one-way" : "partition", box, { fill: theme.bad, isBold: true }),
-  ];
+  );
 }
 
 /**
+ * Returns the rows of the clients that hold conflicting receipts.
  * @param {Paint} paint
  * @param {DiagramClient[]} clients
  */
-function paintConflictLines({ layout, theme, em }, clients) {
-  const holders = clients.filter(({ ticket }) => ticket?.tone === "bad" && !ticket.isVoid);
-  const [first, ...others] = holders.map(({ id }) => layout.clients.get(id));
-  const style = { stroke: theme.bad, "stroke-width": em * 0.15 };
-  return others.map((other) => curvePath(curveBetween(layout, first, other), style));
+const conflictingRows = ({ layout }, clients) =>
+  clients.filter(({ ticket }) => ticket?.tone === "bad" && !ticket.isVoid).map(({ id }) => layout.clients.get(id));
+
+/**
+ * Returns the largest box between the columns, up to a limit, for the label of a conflict.
+ * @param {Paint} paint
+ * @param {Point[]} holders
+ */
+function placeConflictLabel(paint, [first, second]) {
+  const { diagram, layout, em } = paint;
+  const width = textWidth(paint, diagram.conflictLabel ?? "") + 0.4 * em;
+  const space = 2 * Math.abs(first.x - layout.middle) - 0.2 * em;
+  const scale = Math.max(1, Math.min(MAX_CONFLICT_LABEL_SCALE, space / width));
+  const centre = { x: layout.middle, y: (first.y + second.y) / 2 + (scale - 1) * 0.7 * em };
+  return boxAround(centre, Math.min(space, width * scale), CONFLICT_LABEL_HEIGHT * em * scale);
 }
 
 /**
- * Paints a message as a dot whose tail shows its direction. Omits the messages of a client that is not drawn.
+ * Joins conflicting receipts with a labelled line.
  * @param {Paint} paint
- * @param {DiagramMessage} message
+ * @param {DiagramClient[]} clients
  */
-function paintMessage(paint, { from, to, progress, kind, opacity }) {
-  const { layout, theme, em } = paint;
-  const [sender, receiver] = [from, to].map(({ node, client }) => layout.nodes.get(node) ?? layout.clients.get(client));
-  if (!sender || !receiver) return null;
+function paintConflict(paint, clients) {
+  const { diagram, layout, theme, em } = paint;
+  const holders = conflictingRows(paint, clients);
+  if (holders.length < 2) return null;
 
-  const curve = curveBetween(layout, sender, receiver);
-  const head = pointOnCurve(curve, progress);
-  const attributes = { "data-message": kind, opacity };
-  if (kind === "dropped") return shape("g", attributes, cross(paint, head));
-
-  const colour = { data: theme.ink, vote: theme.accent, receipt: theme.good, routine: theme.faint }[kind];
-  const radius = em * (kind === "routine" ? 0.13 : 0.25);
-  const distance = Math.hypot(sender.x - receiver.x, sender.y - receiver.y);
-  const tail = pointOnCurve(curve, Math.max(0, progress - (2.2 * radius) / distance));
+  const [first, ...others] = holders;
+  const style = { stroke: theme.bad, "stroke-width": em * 0.2 };
+  const box = placeConflictLabel(paint, holders);
+  const fontSize = box.height / CONFLICT_LABEL_HEIGHT;
+  // A table has no space between columns.
+  const text = !diagram.logColumns && diagram.conflictLabel;
   return shape(
     "g",
-    attributes,
-    shape("path", { d: `M${tail.x} ${tail.y}L${head.x} ${head.y}`, stroke: colour, "stroke-width": radius * 0.7 }),
-    shape("circle", { cx: head.x, cy: head.y, r: radius, fill: colour }),
+    { "data-conflict": "", "font-size": fontSize },
+    others.map((other) => curvePath(curveBetween(layout, first, other), style)),
+    // A margin separates the label from tickets of the same colour.
+    text && shape("rect", { ...box, rx: 0.45 * fontSize, stroke: theme.paper, "stroke-width": 0.35 * em }),
+    text && badge({ ...paint, em: fontSize }, { text, tone: "bad" }, box),
   );
 }
 
@@ -189,7 +257,8 @@ function paintMessage(paint, { from, to, progress, kind, opacity }) {
  * @param {Paint} paint
  * @param {DiagramClient} client
  */
-function paintClient(paint, { id, name, ticket }) {
+function paintClient(paint, client) {
+  const { id, name, ticket } = client;
   const { layout, theme, em } = paint;
   const { side, body, column, y } = layout.clients.get(id);
   const fill = ticket ? theme.ink : theme.faint;
@@ -200,7 +269,7 @@ function paintClient(paint, { id, name, ticket }) {
   const nameBox = { ...side, x: isLeft ? side.x : side.x + figureWidth, width: side.width - figureWidth };
   return shape(
     "g",
-    { "data-client": name },
+    { "data-client": name, ...emphasis(client) },
     person(paint, { x: figureX, y }, fill),
     label(paint, name, nameBox, { fill, isBold: Boolean(ticket), align: isLeft ? "right" : "left" }),
     ticket && paintTicket(paint, ticket, body),
@@ -221,7 +290,7 @@ function paintTicket(paint, ticket, box) {
   const textBox = { ...box, x: box.x + 0.15 * paint.em, width: box.width - 0.3 * paint.em };
   return shape(
     "g",
-    { opacity: ticket.opacity },
+    { "data-ticket": ticket.tone, opacity: ticket.opacity },
     ticketOutline(box, { stroke: colour, fill: isReceipt(ticket) ? colour : paper }),
     label(paint, ticket.text, textBox, { fill: isReceipt(ticket) ? paper : colour, isBold: true }),
     ticket.isVoid && strikeThrough(paint, box),
@@ -229,7 +298,7 @@ function paintTicket(paint, ticket, box) {
 }
 
 /**
- * Returns the contents of a diagram as sentences, without its messages.
+ * Returns the contents of a diagram as sentences. Of its messages, it lists the labelled arrows.
  * @param {ClusterDiagram} diagram
  */
 export function describeDiagram(diagram) {
@@ -242,21 +311,25 @@ export function describeDiagram(diagram) {
   for (const link of sides.flatMap(nodePairs)) {
     if (isBlocked(diagram, link)) sentences.push(`The link between ${formatNodes(link)} is down`);
   }
-  for (const { link, text } of diagram.linkLabels ?? []) sentences.push(`Between ${formatNodes(link)}: ${text}`);
 
   for (const { name, nodes, clients = [] } of diagram.sites) {
     const holders = clients.filter(({ ticket }) => ticket);
     sentences.push(`Site ${name}`, ...nodes.map(describeNode), ...holders.map(describeClient));
   }
+  for (const { from, to, label: text, progress, hasArrow, isDropped } of diagram.messages ?? []) {
+    if (!text || !hasArrow || progress < 1) continue;
+    sentences.push(`From ${names.get(from.node)} to ${names.get(to.node)}: ${text}${isDropped ? ", dropped" : ""}`);
+  }
+  for (const { name, nodes } of diagram.groups ?? []) sentences.push(`${name}: ${formatNodes(nodes)}`);
   return sentences.map((sentence) => `${capitalizeSentence(sentence)}.`).join(" ");
 }
 
 /** @param {DiagramNode} node */
-function describeNode({ name, role, detail, fault, counter, log }) {
+function describeNode({ name, role, detail, fault, badge: badgeText, log }) {
   const facts = fault ? [name, fault] : [name, role, detail].filter(Boolean);
   const parts = [facts.join(", ")];
   if (log?.length) parts.push(`log: ${log.map(describeEntry).join(", ")}`);
-  if (counter) parts.push(`copies of its newest entry: ${counter.text.replace(" ✓", "")}`);
+  if (badgeText) parts.push(badgeText.text.replace(" ✓", ""));
   return parts.join("; ");
 }
 

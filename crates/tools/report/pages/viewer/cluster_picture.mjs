@@ -1,65 +1,32 @@
-// The picture of a run at one time: as a `ClusterDiagram`, as SVG shapes and as text. Nothing here needs a browser.
+// The picture of a run at one time, as a `ClusterDiagram`. Nothing here needs a browser.
 
-import { layoutCluster } from "#viewer/cluster_layout.mjs";
-import { countCopies, isRefused, MAX_LOG_ENTRIES } from "#viewer/cluster_logs.mjs";
+import { countVotes, timerAt } from "#viewer/cluster_causes.mjs";
+import { countCopies, countVoters, isRefused, MAX_LOG_ENTRIES } from "#viewer/cluster_logs.mjs";
 import { messagesAt } from "#viewer/cluster_messages.mjs";
 import { LOG_LINES } from "#viewer/cluster_node_painter.mjs";
-import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
 import { sceneAt } from "#viewer/cluster_scene.mjs";
-import { formatReceipt } from "#viewer/format.mjs";
+import { DIMMED_OPACITY } from "#viewer/cluster_shapes.mjs";
+import { formatReceipt, formatTimes } from "#viewer/format.mjs";
 import { animationTimingAt } from "#viewer/playback_speed.mjs";
 
-/** @import { SiteData } from "#json" */
+/** @import { Layer, SiteData } from "#json" */
 /** @import { LogRecord, Run } from "#viewer/types/model.d.ts" */
 /** @import { FrameOptions, NodeStatus, Scene } from "#viewer/types/cluster.d.ts" */
 /** @import { ClusterDiagram, DiagramClient, DiagramEntry, DiagramNode } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { DiagramSize, DiagramTheme, TonedText } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
-/**
- * The colours of the pages' light theme, for a picture that has no stylesheet.
- * @type {DiagramTheme}
- */
-export const LIGHT_THEME = {
-  ink: "#1a2230",
-  faint: "#525d6e",
-  line: "#d3d9e2",
-  well: "#f3f5f8",
-  paper: "#ffffff",
-  accent: "#0b57a4",
-  good: "#0a6b4b",
-  bad: "#b3261e",
-};
-
+/** @type {Layer[]} */
+export const ALL_LAYERS = ["logs", "copies", "heartbeats", "timers", "votes", "terms"];
 /** Simulated time in ms for which a commit is pointed out. */
 const RECENT_COMMIT_MS = 1500;
+/** Simulated time in ms for which a new leader keeps the votes or the timeout that caused its takeover. */
+const RECENT_TAKEOVER_MS = 400;
 /** The number of applied writes beside a node, if the run is not a sale. */
 const RECENT_WRITES = 2;
 
 /**
- * Draws a run at time `t` as a `g` element. The run must have been passed to `withSceneIndexes` and
+ * Returns the diagram and the caption of a run at time `t`. The run must have been passed to `withSceneIndexes` and
  * `assignFeaturedSale`.
- * @param {Run} run
- * @param {number} t
- * @param {DiagramSize & { speed?: number, theme?: DiagramTheme, hidesAvailability?: boolean }} options See
- * `FrameOptions` for the speed. Hide which sites are unavailable while that is the question.
- */
-export function drawCluster(run, t, { speed = 0, theme = LIGHT_THEME, hidesAvailability = false, ...size }) {
-  const { diagram } = frameAt(run, t, { speed });
-  if (hidesAvailability) {
-    for (const site of diagram.sites) site.isUnavailable = false;
-  }
-  return paintCluster(diagram, layoutCluster(diagram, size), theme);
-}
-
-/**
- * Describes the picture at time `t` for a screen reader.
- * @param {Run} run
- * @param {number} t
- */
-export const describeCluster = (run, t) => describeDiagram(frameAt(run, t, { speed: 0 }).diagram);
-
-/**
- * Returns the diagram and the caption of a run at time `t`.
  * @param {Run} run
  * @param {number} t
  * @param {FrameOptions} options
@@ -68,18 +35,35 @@ export const describeCluster = (run, t) => describeDiagram(frameAt(run, t, { spe
 export function frameAt(run, t, options) {
   const { flightMs, fadeMs, receiptMs } = animationTimingAt(options.speed);
   const scene = sceneAt(run, t, showsWholeLogs(run) ? RECENT_COMMIT_MS : receiptMs);
+  const { since = t, focus = [] } = options;
+  const layers = options.layers ?? ALL_LAYERS;
+  if (options.hidesRequests) scene.tickets = [];
 
+  /** @param {string} name */
+  const isDimmed = (name) => focus.length > 0 && !focus.includes(name);
+  /** @type {<Part extends { name: string }>(part: Part) => Part} */
+  const withEmphasis = (part) => ({ ...part, isDimmed: isDimmed(part.name) });
   const sites = run.sites.map((site) => ({
     name: site.name,
-    nodes: site.nodes.map((node) => diagramNode(scene, node, fadeMs)),
-    clients: chooseClients(scene, site, options).map((client) => diagramClient(scene, client, fadeMs)),
+    nodes: site.nodes.map((node) => withEmphasis(diagramNode(scene, node, { layers, since, fadeMs }))),
+    clients: chooseClients(scene, site, options).map((client) => withEmphasis(diagramClient(scene, client, fadeMs))),
     isUnavailable: site.nodes.length > 0 && site.nodes.every((node) => scene.unavailable.has(node)),
   }));
+
+  const messages = messagesAt(scene, { ...options, layers, flightMs });
+  for (const message of messages) {
+    const { node, client } = message.from;
+    const sender = node === undefined ? run.clientName(client) : run.name(node);
+    if (isDimmed(sender)) message.opacity = DIMMED_OPACITY;
+  }
+
+  const conflicts = scene.tickets.filter(({ tone }) => tone === "bad").length;
   const diagram = {
     sites,
     blockedLinks: scene.links,
-    messages: messagesAt(run, t, { ...options, flightMs }),
-    logColumns: showsWholeLogs(run) ? run.scene.logs.highestIndex : undefined,
+    messages,
+    conflictLabel: run.scene.featured ? `sold ${formatTimes(conflicts)}` : "conflict",
+    logColumns: showsWholeLogs(run) && layers.includes("logs") ? run.scene.logs.highestIndex : undefined,
   };
   return { diagram, caption: scene.caption };
 }
@@ -97,21 +81,37 @@ const fadeIn = (ageMs, fadeMs) => (ageMs < fadeMs ? 1 - (1 - ageMs / fadeMs) ** 
 /**
  * @param {Scene} scene
  * @param {number} node
- * @param {number} fadeMs
+ * @param {{ layers: Layer[], since: number, fadeMs: number }} options
  * @returns {DiagramNode}
  */
-function diagramNode(scene, node, fadeMs) {
+function diagramNode(scene, node, { layers, since, fadeMs }) {
   const { run, t } = scene;
   const status = scene.states.get(node);
   const role = roleOf(status);
+  const isLeader = status.leaderFraction > 0;
+  const showsTakeover = isLeader && status.since >= Math.min(since, t - RECENT_TAKEOVER_MS);
+
+  // Without elections, only some nodes are next in line to take over.
+  const canTimeOut = run.isRaft || isStandby(run, node) || showsTakeover;
+  const hasTimer = layers.includes("timers") && canTimeOut && !status.stop && (!isLeader || showsTakeover);
+  const timer = hasTimer ? timerAt(run, node, t) : null;
+
+  const showsVotes = layers.includes("votes") && (role === "candidate" || (showsTakeover && run.isRaft));
+  const showsCopies = (layers.includes("logs") || layers.includes("copies")) && role === "leader" && run.isRaft;
+  const votes = showsVotes ? votesBadge(scene, status) : null;
+  const copies = showsCopies ? copiesBadge(scene, node) : null;
+  /** @type {TonedText | null} */
+  const timeout = timer === 1 ? { text: "timeout", tone: "warn" } : null;
+  const isJustElected = t < status.since + RECENT_TAKEOVER_MS;
   return {
     id: node,
     name: run.name(node),
     role,
-    detail: detailOf(run, status),
+    ...detailOf(run, status, layers),
     fault: status.stop === "down" ? "crashed" : status.stop,
-    counter: run.isRaft && role === "leader" ? counterOf(scene, node) : null,
-    log: diagramEntries(scene, scene.logs.get(node) ?? []),
+    badge: (isJustElected ? (votes ?? copies) : (copies ?? votes)) ?? timeout,
+    timer,
+    log: layers.includes("logs") ? diagramEntries(scene, scene.logs.get(node) ?? []) : [],
     crownOpacity: fadeIn(t - status.since, fadeMs),
   };
 }
@@ -123,19 +123,64 @@ function roleOf({ leaderFraction, isCandidate }) {
 }
 
 /**
+ * Returns whether a node of dual-primary is the first of its site to take over from another site.
+ * @param {Run} run
+ * @param {number} node
+ */
+const isStandby = ({ scene, sites }, node) =>
+  scene.standby !== null && sites.some(({ standby, nodes }) => standby && nodes[0] === node);
+
+/**
  * @param {Run} run
  * @param {NodeStatus} status
+ * @param {Layer[]} layers
+ * @returns {Pick<DiagramNode, "detail" | "term">}
  */
-function detailOf({ scene, isRaft, leaderLabel }, { node, leaderFraction, term, lowestTerm }) {
-  if (scene.standby !== null) {
-    if (leaderFraction > 0) return leaderLabel;
-    return node === scene.standby ? "standby" : "";
-  }
+function detailOf(run, { node, leaderFraction, isCandidate, term, lowestTerm }, layers) {
+  const { scene, isRaft, leaderLabel } = run;
+  if (isStandby(run, node) && leaderFraction === 0) return { detail: "standby" };
 
   // In a sale, terms matter only in elections.
-  if (term === null || (scene.featured && !isRaft)) return "";
-  return lowestTerm < term ? `term ${lowestTerm}–${term}` : `term ${term}`;
+  const hasTerms = scene.standby === null && (isRaft || !scene.featured);
+  if (hasTerms && term !== null && layers.includes("terms")) {
+    return { detail: lowestTerm < term ? `term ${lowestTerm}–${term}` : `term ${term}`, term };
+  }
+  if (leaderFraction > 0) return { detail: leaderLabel };
+  return { detail: isCandidate ? "candidate" : "" };
 }
+
+/**
+ * Returns a count of votes or copies, with the number that is needed while it is too low.
+ * @param {number} count
+ * @param {[singular: string, plural: string]} noun
+ * @param {{ voters: number, quorum: number }} cluster
+ */
+const formatProgress = (count, [singular, plural], { voters, quorum }) =>
+  count < quorum ? `${count} ${count === 1 ? singular : plural}, ${quorum} needed` : `${count} of ${voters} ${plural}`;
+
+/**
+ * Returns how many votes a candidate or a new leader has received.
+ * @param {Scene} scene
+ * @param {NodeStatus} status
+ * @returns {TonedText | null}
+ */
+function votesBadge({ run, t }, status) {
+  const hasWon = status.leaderFraction > 0;
+  const votes = countVotes(run, status, t);
+  const cluster = countVoters(run, t);
+  // Some systems do not record their votes.
+  if (!run.events.names.includes("vote") || (hasWon && votes < cluster.quorum)) return null;
+
+  return { text: `${formatProgress(votes, ["vote", "votes"], cluster)}${hasWon ? " ✓" : ""}`, tone: "vote" };
+}
+
+/**
+ * Returns whether an entry of a sale is for neither the featured seat nor the one that is on sale.
+ * @param {Scene} scene
+ * @param {LogRecord} entry
+ */
+const isForOtherSeat = ({ run: { scene }, seat }, { operation }) =>
+  Boolean(scene.featured) && operation.key !== seat && operation.key !== scene.featured.key;
 
 /**
  * Returns how many nodes store a leader's newest entry, until shortly after the leader has committed it.
@@ -143,18 +188,19 @@ function detailOf({ scene, isRaft, leaderLabel }, { node, leaderFraction, term, 
  * @param {number} leader
  * @returns {TonedText | null}
  */
-function counterOf({ run, t, logs, states }, leader) {
-  const entry = logs.get(leader).findLast(({ state }) => state !== "deleted");
+function copiesBadge(scene, leader) {
+  const { run, t, logs, states } = scene;
+  const entry = logs.get(leader).findLast((entry) => entry.state !== "deleted" && !isForOtherSeat(scene, entry));
   if (!entry || (run.scene.featured && isRefused(run.scene.logs, entry.operation))) return null;
 
-  const { copies, voters, quorum } = countCopies(run, entry, t);
-  const text = `${Math.min(copies, quorum)} of ${voters}`;
+  const { copies, ...cluster } = countCopies(run, entry, t);
+  const text = formatProgress(copies, ["copy", "copies"], cluster);
   if (entry.state === "uncommitted") return { text, tone: "" };
 
   const { since, term } = states.get(leader);
   const commit = run.commits.get(leader).find((commit) => commit.t >= since && commit.index >= entry.index);
   const isRecent = entry.term === term && commit && t < commit.t + RECENT_COMMIT_MS;
-  return isRecent ? { text: `${text} ✓`, tone: "good" } : null;
+  return isRecent ? { text: `${copies} of ${cluster.voters} copies ✓`, tone: "good" } : null;
 }
 
 /**
@@ -162,7 +208,8 @@ function counterOf({ run, t, logs, states }, leader) {
  * @param {LogRecord[]} log
  * @returns {DiagramEntry[]}
  */
-function diagramEntries({ run, seat }, log) {
+function diagramEntries(scene, log) {
+  const { run } = scene;
   const { featured } = run.scene;
   if (!featured) {
     if (run.isRaft) return log.map(({ index, term, state }) => ({ index, term, state }));
@@ -171,10 +218,11 @@ function diagramEntries({ run, seat }, log) {
       .map(({ operation, state }) => ({ text: operation.request ?? formatReceipt(operation), state, isMuted: true }));
   }
 
-  const entries = log.map(({ operation, state }) => {
-    const { key, clientName } = operation;
+  const entries = log.map((entry) => {
+    const { operation, state } = entry;
+    const { clientName } = operation;
     if (isRefused(run.scene.logs, operation)) return { text: `${clientName}: taken`, state, isMuted: true };
-    return { text: `${operation.seat} ${clientName}`, state, isMuted: key !== seat && key !== featured.key };
+    return { text: `${operation.seat} ${clientName}`, state, isMuted: isForOtherSeat(scene, entry) };
   });
   // Other entries must not displace those that decide who owns the seat.
   const kept = entries.toSorted((a, b) => Number(b.isMuted) - Number(a.isMuted)).slice(-LOG_LINES);
@@ -187,7 +235,7 @@ function diagramEntries({ run, seat }, log) {
  * @param {SiteData} site
  * @param {FrameOptions} options
  */
-function chooseClients({ run, t, tickets, pair }, { clients }, { showsIdleCustomers }) {
+function chooseClients({ run, t, tickets, pair, loss }, { clients }, { showsIdleCustomers }) {
   const { featured, sale } = run.scene;
   /** @param {number[]} preferred */
   const preferring = (preferred) => [...new Set([...preferred, ...clients])].filter((id) => clients.includes(id));
@@ -198,7 +246,7 @@ function chooseClients({ run, t, tickets, pair }, { clients }, { showsIdleCustom
     const newestFirst = run.operations.filter(({ start }) => start <= t).sort((a, b) => b.start - a.start);
     return preferring(clientsOf(newestFirst)).slice(0, 1);
   }
-  if (!featured) return preferring(clientsOf(pair?.operations ?? []));
+  if (!featured) return preferring(clientsOf((loss ?? pair)?.operations ?? []));
 
   const receipts = tickets.filter(({ tone }) => tone === "good" || tone === "bad");
   const ranked = preferring(clientsOf([...receipts, ...tickets, ...featured.purchases]));

@@ -1,21 +1,23 @@
 // Computes the contents of the cluster diagram at a given time, as a pure function of the recorded run.
 import { claimsOf, renderClaim } from "#viewer/captions.mjs";
+import { indexCauses } from "#viewer/cluster_causes.mjs";
 import { indexLogs, logAt } from "#viewer/cluster_logs.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
-import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
+import { capitalizeSentence, formatCheckName, formatList, formatObservation, formatReceipt } from "#viewer/format.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
 import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
 import { saleSceneAt } from "#viewer/sale_scene.mjs";
-import { indexSale, isSaleMessage, isSold } from "#viewer/seat_sale.mjs";
+import { indexSale, isSold } from "#viewer/seat_sale.mjs";
 
 /** @import { SiteData } from "#json" */
-/** @import { DoubleSale, Message, Operation, Run, SceneIndex } from "#viewer/types/model.d.ts" */
+/** @import { CertifiedPair, DoubleSale, Message, Operation, Run, SceneIndex } from "#viewer/types/model.d.ts" */
 /** @import { Cluster, NodeStatus, Scene, Ticket } from "#viewer/types/cluster.d.ts" */
+/** @import { TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
-/** Minimum simulated time in ms for which a pair of conflicting receipts stays visible. */
-const MIN_CONFLICT_DISPLAY_MS = 900;
+/** Minimum simulated time in ms for which conflicting receipts or a lost write stay visible. */
+const MIN_VIOLATION_DISPLAY_MS = 900;
 /** The largest number of seats that the summary of a sale names. */
 const MAX_NAMED_SEATS = 3;
 
@@ -45,8 +47,11 @@ function indexScene(run) {
   }
 
   const { clientOf, receiptMessages } = mapMessagesToClients(run, ofClient);
+  const losses = certifiedPairs(run, "lost_write");
+  const roles = new Map(run.nodes.map((node) => [node, rolesOf(node)]));
   return {
-    roles: new Map(run.nodes.map((node) => [node, rolesOf(node)])),
+    roles,
+    causes: indexCauses(run, roles),
     shards: run.scopes.filter((scope) => scope !== "all").length,
     receipts,
     ends: Float64Array.from(receipts, ({ end }) => end),
@@ -54,7 +59,9 @@ function indexScene(run) {
     starts: new Map(
       [...ofClient].map(([client, operations]) => [client, Float64Array.from(operations, ({ start }) => start)]),
     ),
-    conflicts: conflictingPairs(run),
+    conflicts: certifiedPairs(run, "split_brain"),
+    // A split-brain loses many writes. Showing only the last leaves room for the conflict that causes them.
+    loss: losses.find(({ at }) => at === losses.at(-1).at) ?? null,
     clientOf,
     receiptMessages,
     previousOnRoute: findPreviousOnRoute(run.messages),
@@ -67,15 +74,6 @@ function indexScene(run) {
     featured: null,
   };
 }
-
-/**
- * Returns whether a message is shown by default. During a seat sale, only the messages of the displayed purchases are
- * shown. In other runs, only the messages that had an effect are shown.
- * @param {Run} run
- * @param {Message} message
- */
-export const isShownOnDiagram = ({ scene }, message) =>
-  scene.featured ? isSaleMessage(scene, message) : !message.isRoutine;
 
 /**
  * Maps each message to the previous message that has the same sender, receiver, kind and appearance.
@@ -95,16 +93,22 @@ function findPreviousOnRoute(messages) {
 }
 
 /**
- * Returns the pairs of conflicting operations, sorted by the time at which both had been acknowledged.
+ * Returns the first two operations of each certificate of a check, sorted by the time at which both had ended. A client
+ * holds only one ticket, so the operations of a pair belong to different clients.
  * @param {Run} run
+ * @param {"split_brain" | "lost_write"} check
+ * @returns {CertifiedPair[]}
  */
-function conflictingPairs(run) {
-  const pairs = run.outcome.violations
-    .filter(({ check }) => check === "split_brain")
-    .map(({ certificate }) => certificate.operations.slice(0, 2).map((id) => run.byId.get(id)));
-  const complete = pairs.filter((pair) => pair.length === 2 && pair.every(Boolean));
-  return complete
-    .map((operations) => ({ operations, at: Math.max(...operations.map(({ end }) => end)) }))
+function certifiedPairs(run, check) {
+  return run.outcome.violations
+    .filter((violation) => violation.check === check)
+    .map(({ certificate }) => certificate.operations.slice(0, 2).map((id) => run.byId.get(id)))
+    .filter(([first, second]) => first && second && first.client !== second.client)
+    .map((operations) => {
+      const at = Math.max(...operations.map(({ end }) => end));
+      const splitBrain = run.splitBrains.find(({ from, until }) => from <= at && at < until);
+      return { operations, at, until: Math.max(at + MIN_VIOLATION_DISPLAY_MS, splitBrain?.until ?? 0) };
+    })
     .sort((a, b) => a.at - b.at);
 }
 
@@ -335,39 +339,61 @@ export function sceneAt(run, t, receiptMs) {
 }
 
 /**
- * Returns the pair of conflicting receipts at time `t`, if any, and each client's ticket. In order of precedence, that
- * shows a conflict, a wait or a recent receipt.
+ * Returns the lost write or the conflicting receipts that are shown at time `t`, if any, and each client's ticket. In
+ * order of precedence, that shows one of those violations, a wait or a recent response.
  * @param {Run} run
  * @param {number} t
  * @param {number} receiptMs
  */
-function operationsAt({ scene }, t, receiptMs) {
+function operationsAt(run, t, receiptMs) {
+  const { scene } = run;
   /** @type {Map<number, Ticket>} */
   const tickets = new Map();
-  const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
-  for (const operation of receipts) {
-    const { client, result } = operation;
-    // A read or a failed comparison wrote nothing.
-    const isWrite = result === "done" || result === "swapped";
-    const text = isWrite ? formatReceipt(operation) : "reply";
-    // Receipts follow each other too quickly to fade in.
-    tickets.set(client, { client, text, tone: isWrite ? "good" : "", since: -Infinity });
-  }
+  /**
+   * @param {Operation} operation
+   * @param {Omit<Ticket, "client">} ticket
+   */
+  const give = ({ client }, ticket) => tickets.set(client, { client, ...ticket });
+
+  const responses = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
+  // Responses follow each other too quickly to fade in.
+  for (const operation of responses) give(operation, { ...describeResponse(run, t, operation), since: -Infinity });
 
   for (const [client, operations] of scene.ofClient) {
     const open = operations[lowerBound(scene.starts.get(client), t + 1e-9) - 1];
     if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS) {
-      tickets.set(client, { client, text: "waiting", tone: "grey", since: open.start + WAIT_THRESHOLD_MS });
+      give(open, { text: "waiting", tone: "grey", since: open.start + WAIT_THRESHOLD_MS });
     }
   }
 
-  const last = scene.conflicts.findLast(({ at }) => at <= t);
-  const pair = last && t < last.at + Math.max(MIN_CONFLICT_DISPLAY_MS, receiptMs * 2) ? last : null;
-  for (const operation of pair?.operations ?? []) {
-    const { client } = operation;
-    tickets.set(client, { client, text: formatReceipt(operation), tone: "bad", since: pair.at });
+  const { loss } = scene;
+  if (loss && loss.at <= t && t < loss.until) {
+    const [write, proof] = loss.operations;
+    give(write, { text: formatReceipt(write), tone: "bad", since: loss.at, isVoid: true });
+    give(proof, { text: formatObservation(proof), tone: "", since: loss.at });
+    return { loss, tickets: [...tickets.values()] };
   }
+
+  const pair = scene.conflicts.find(({ at, until }) => at <= t && t < until) ?? null;
+  for (const write of pair?.operations ?? []) give(write, { text: formatReceipt(write), tone: "bad", since: pair.at });
   return { pair, tickets: [...tickets.values()] };
+}
+
+/**
+ * Returns the ticket for the response to an operation at time `t`. A receipt from a leader of a split-brain is a
+ * warning, because the other leader may not know of the write.
+ * @param {Run} run
+ * @param {number} t
+ * @param {Operation} operation
+ * @returns {TonedText}
+ */
+function describeResponse({ splitBrains }, t, operation) {
+  const { result, by } = operation;
+  // A read or a failed comparison wrote nothing.
+  if (result !== "done" && result !== "swapped") return { text: "reply", tone: "" };
+
+  const isInDoubt = splitBrains.some(({ from, until, nodes }) => from <= t && t < until && nodes.includes(by));
+  return { text: formatReceipt(operation), tone: isInDoubt ? "warn" : "good" };
 }
 
 /**
@@ -388,7 +414,7 @@ export function describeSaleRule({ system, scene }) {
 }
 
 /**
- * Returns a headline that summarizes the outcome of each run. `title` describes the scenario.
+ * Returns a headline that summarizes the outcome of each run. `title`, which may be empty, describes the scenario.
  * @param {string} title
  * @param {Run[]} runs
  */
@@ -399,7 +425,7 @@ export function summarizeRuns(title, runs) {
     (run) =>
       `${systemTitle(run).replace(/^Dual\b/, (word) => word.toLowerCase())} ${isSale ? describeSaleOutcome(run) : describeOutcome(run)}`,
   );
-  return isSale
+  return isSale || !title
     ? clauses.map((part) => `${capitalizeSentence(part)}.`).join(" ")
     : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
 }

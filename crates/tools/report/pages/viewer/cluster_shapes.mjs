@@ -9,14 +9,30 @@ import { estimateTextWidth, shape } from "#viewer/svg_tree.mjs";
 export const BOLD_WIDTH_FACTOR = 1.07;
 /** A label is condensed to this fraction of its width before it is shortened. */
 const MIN_CONDENSED_WIDTH = 0.8;
+/** The space at each end of a label, in multiples of the font size. */
+const LABEL_MARGIN = 0.2;
+export const DIMMED_OPACITY = 0.3;
+const TIMER_COLOUR = "#f7a440";
 const CROWN_COLOURS = { fill: "#f6bd2f", stroke: "#a86f00" };
 
 /**
  * @param {Paint} paint
  * @param {Tone} tone
  */
-export const toneColour = ({ theme }, tone) =>
-  ({ good: theme.good, bad: theme.bad, grey: theme.faint, "": theme.ink })[tone];
+export const toneColour = ({ theme }, tone) => (tone === "grey" ? theme.faint : theme[tone || "ink"]);
+
+/**
+ * Returns the width of the box that a bold label needs.
+ * @param {Paint} paint
+ * @param {string} text
+ */
+export const textWidth = ({ em }, text) => estimateTextWidth(text, em * BOLD_WIDTH_FACTOR) + 2 * LABEL_MARGIN * em;
+
+/**
+ * Returns the attributes of the group of a node or client.
+ * @param {{ isDimmed?: boolean }} part
+ */
+export const emphasis = ({ isDimmed }) => (isDimmed ? { opacity: DIMMED_OPACITY, "data-dimmed": "" } : {});
 
 /**
  * Returns the dash pattern of an outline.
@@ -32,7 +48,7 @@ export const dashes = ({ em }) => `${em * 0.25} ${em * 0.18}`;
  * @param {{ fill: string, isBold?: boolean, align?: "left" | "centre" | "right" }} style
  */
 export function label({ em }, text, box, { fill, isBold = false, align = "centre" }) {
-  const margin = em * 0.2;
+  const margin = em * LABEL_MARGIN;
   const space = box.width - 2 * margin;
   const size = isBold ? em * BOLD_WIDTH_FACTOR : em;
   const shortened = ellipsize(text, size, space / MIN_CONDENSED_WIDTH);
@@ -88,9 +104,52 @@ export const strikeThrough = ({ theme }, { x, y, width, height }) =>
  * @param {Point} centre
  */
 export function cross({ theme, em }, { x, y }) {
-  const size = em * 0.55;
+  const size = em * 0.6;
   const d = `M${x - size / 2} ${y - size / 2}l${size} ${size}m0 ${-size}l${-size} ${size}`;
-  return shape("path", { d, stroke: theme.bad, "stroke-width": em * 0.14, "stroke-linecap": "round" });
+  return shape("path", { d, stroke: theme.bad, "stroke-width": em * 0.18, "stroke-linecap": "round" });
+}
+
+/**
+ * @param {Paint} paint
+ * @param {Point} centre
+ * @param {string} fill
+ */
+export function heart({ em }, { x, y }, fill) {
+  const r = em * 0.22;
+  const lobe = `a${r} ${r} 0 0 1 ${2 * r} 0`;
+  return shape("path", {
+    d: `M${x - 2 * r} ${y - r / 2}${lobe}${lobe}q0 ${r} ${-2 * r} ${2.6 * r}q${-2 * r} ${-1.6 * r} ${-2 * r} ${-2.6 * r}z`,
+    fill,
+  });
+}
+
+/**
+ * Returns a stopwatch whose face is filled to a fraction.
+ * @param {Paint} paint
+ * @param {Box} box A square.
+ * @param {number} fraction
+ */
+export function stopwatch({ theme }, box, fraction) {
+  const { x: cx, y: cy } = centreOf(box);
+  const r = box.width / 2;
+  const angle = 2 * Math.PI * fraction;
+  const hand = { x: cx + r * Math.sin(angle), y: cy - r * Math.cos(angle) };
+  // A dash that is as wide as the radius fills a sector. It starts at three o'clock.
+  const sector = {
+    r: r * 0.46,
+    stroke: TIMER_COLOUR,
+    "stroke-width": r * 0.92,
+    pathLength: 1,
+    "stroke-dasharray": `${fraction} 1`,
+  };
+  return shape(
+    "g",
+    { "data-timer": fraction, stroke: theme.warn },
+    shape("path", { d: `M${cx} ${cy}v${-1.3 * r}m${-0.35 * r} 0h${0.7 * r}`, "stroke-width": r * 0.2 }),
+    shape("circle", { cx, cy, r, fill: theme.paper }),
+    shape("circle", { cx, cy, ...sector, transform: `rotate(-90 ${cx.toFixed(2)} ${cy.toFixed(2)})` }),
+    shape("path", { d: `M${cx} ${cy - r}V${cy}L${hand.x} ${hand.y}` }),
+  );
 }
 
 /**

@@ -1,55 +1,50 @@
 // Shows a `ClusterDiagram` in a page. The picture fills its element, follows the page's theme, and can have buttons on
-// its nodes, links and clients. The page must include `cluster.css`.
+// its parts. The page must include `cluster.css`.
 
 import {
   boxAround,
   findLinkAt,
   layoutCluster,
   linkAnchor,
-  nodePairs,
   nodesOf,
+  pointOnCurve,
   requiredHeight,
 } from "#viewer/cluster_layout.mjs";
-import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
+import { describeDiagram, paintCluster, placeNetwork } from "#viewer/cluster_painter.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { renderShape, shape } from "#viewer/svg_tree.mjs";
+import { PAGE_THEME } from "#viewer/theme.mjs";
 
 /** @import { Box } from "#viewer/types/dom.d.ts" */
 /** @import { ClusterDiagram, ClusterLayout, ClusterViewOptions } from "#viewer/types/cluster_diagram.d.ts" */
-/** @import { DiagramTarget, DiagramTheme } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { DiagramTarget } from "#viewer/types/cluster_diagram.d.ts" */
 /** @typedef {{ label: string, target: DiagramTarget, box: Box }} Hotspot */
 
-/** @type {DiagramTheme} */
-const PAGE_THEME = {
-  ink: "var(--ink)",
-  faint: "var(--faint)",
-  line: "var(--line)",
-  well: "var(--well)",
-  paper: "var(--paper)",
-  accent: "var(--accent)",
-  good: "var(--good)",
-  bad: "var(--bad)",
-};
 /** The font size in pixels below which the element grows instead. */
 const SMALLEST_FONT_SIZE = 10;
+/** The thickness in pixels of the button on a partition line, which a finger must be able to hit. */
+const PARTITION_BUTTON_SIZE = 32;
 
 /** A cluster diagram in a page. Insert `element`, give it a height, and call `show` whenever the diagram changes. */
 export class ClusterView {
   /** @param {ClusterViewOptions} options */
   constructor(options) {
+    /** @type {ClusterViewOptions} */
     this.options = options;
     this.picture = buildElement("div");
     this.hotspots = buildElement("div", { class: "spots" });
     this.element = buildElement("div", { class: "ground" }, this.picture, this.hotspots);
     /** @type {ClusterDiagram | null} */
     this.diagram = null;
+    /** @type {DiagramTarget | null} The part whose button is marked from the next call of `show`. */
+    this.selection = null;
     /** @type {ClusterLayout | null} */
     this.layout = null;
     /** @type {Map<string, HTMLElement>} The buttons by label and target. They are reused, so they keep the focus. */
     this.buttons = new Map();
 
     new ResizeObserver(() => this.diagram && this.show(this.diagram)).observe(this.element);
-    if (options.onSelect) this.makeLinksClickable();
+    if (options.onSelect && this.isSelectable("link")) this.makeLinksClickable();
   }
 
   /** @param {ClusterDiagram} diagram */
@@ -60,11 +55,22 @@ export class ClusterView {
     // A hidden element is drawn when it gets a size.
     if (!width || !height) return;
 
-    this.layout = layoutCluster(diagram, { width, height });
+    const inherited = this.options.inheritsFontSize ? parseFloat(getComputedStyle(this.element).fontSize) : undefined;
+    this.layout = layoutCluster(diagram, { width, height, minFontSize: inherited, maxFontSize: inherited });
     const description = `${this.options.title}. ${describeDiagram(diagram)}`;
     const attributes = { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": description };
     renderShape(this.picture, shape("svg", attributes, paintCluster(diagram, this.layout, PAGE_THEME)));
     if (this.options.onSelect) this.placeButtons();
+  }
+
+  /** @param {"link" | "partition"} kind */
+  isSelectable(kind) {
+    return (this.options.targets ?? ["link"]).includes(kind);
+  }
+
+  placeNetwork() {
+    const { diagram, layout } = this;
+    return placeNetwork({ diagram, layout, theme: PAGE_THEME, em: layout.em });
   }
 
   /** Lets the pointer select a link along its whole length. */
@@ -72,7 +78,7 @@ export class ClusterView {
     /** @param {MouseEvent} event */
     const linkAt = ({ clientX, clientY }) => {
       const { left, top } = this.element.getBoundingClientRect();
-      return findLinkAt(this.layout, { x: clientX - left, y: clientY - top });
+      return findLinkAt(this.layout, this.placeNetwork().links, { x: clientX - left, y: clientY - top });
     };
 
     this.picture.addEventListener("pointermove", (event) => {
@@ -89,10 +95,13 @@ export class ClusterView {
     this.buttons = new Map();
 
     for (const hotspot of this.listHotspots()) {
-      const key = JSON.stringify([hotspot.label, hotspot.target]);
+      // Each segment of a partition line has a button.
+      let key = JSON.stringify([hotspot.label, hotspot.target]);
+      while (this.buttons.has(key)) key += "+";
       const button = unused.get(key) ?? this.addButton(hotspot);
       unused.delete(key);
       this.buttons.set(key, button);
+      button.ariaCurrent = JSON.stringify(hotspot.target) === JSON.stringify(this.selection) ? "true" : null;
 
       const { x, y, width, height } = hotspot.box;
       Object.assign(button.style, { left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${height}px` });
@@ -111,12 +120,35 @@ export class ClusterView {
       target: { node },
       box: layout.nodes.get(node).body,
     }));
-    const links = nodePairs([...names.keys()]).map((link) => ({
+    const network = this.placeNetwork();
+    const links = network.links.map((link) => ({
       label: `link ${link.map((node) => names.get(node)).join(" – ")}`,
       target: { link },
       box: boxAround(linkAnchor(layout, link), layout.em, layout.em),
     }));
-    if (!labelClient) return [...nodes, ...links];
+    const partitions = network.barriers.map(([from, to]) => ({
+      label: "heal the partition",
+      target: { partition: /** @type {const} */ (true) },
+      box: boxAround(
+        { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 },
+        Math.max(PARTITION_BUTTON_SIZE, Math.abs(to.x - from.x)),
+        Math.max(PARTITION_BUTTON_SIZE, Math.abs(to.y - from.y)),
+      ),
+    }));
+    const messages = network.messages
+      .filter(({ message }) => message.id)
+      .map(({ message, curve, box }) => ({
+        label: `${message.label} from ${names.get(message.from.node)} to ${names.get(message.to.node)}`,
+        target: { message: message.id },
+        box: box ?? boxAround(pointOnCurve(curve, message.progress / 2), 1.5 * layout.em, 1.5 * layout.em),
+      }));
+    const hotspots = [
+      ...(this.isSelectable("partition") ? partitions : []),
+      ...nodes,
+      ...(this.isSelectable("link") ? links : []),
+      ...messages,
+    ];
+    if (!labelClient) return hotspots;
 
     const clients = layout.sites
       .flatMap(({ site }) => site.clients)
@@ -125,7 +157,7 @@ export class ClusterView {
         target: { client: client.id },
         box: layout.clients.get(client.id).side,
       }));
-    return [...nodes, ...links, ...clients];
+    return [...hotspots, ...clients];
   }
 
   /** @param {Hotspot} hotspot */

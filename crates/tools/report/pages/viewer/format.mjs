@@ -56,6 +56,15 @@ export const formatReceipt = ({ op, seat, value }) =>
   op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`;
 
 /**
+ * Formats the value that a read or a cas found, for example `k4 is 508`.
+ * @param {Operation} operation
+ */
+export function formatObservation({ seat, result, expected, found }) {
+  const value = result === "swapped" ? expected : found;
+  return `${seat}\u00a0is\u00a0${value ?? "absent"}`;
+}
+
+/**
  * Formats a bit set of nodes.
  * @param {number} bits
  */
@@ -145,3 +154,9 @@ export function formatList(items) {
 
 /** Compares names so that `n2` precedes `n10`. */
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
+
+/**
+ * Formats how often something happened, for a count of at least two.
+ * @param {number} count
+ */
+export const formatTimes = (count) => (count === 2 ? "twice" : `${count} times`);

@@ -1,14 +1,11 @@
 // The state inspector: tables below a timeline that show the nodes' state at the current time.
 import { lowerBound } from "#viewer/decode.mjs";
 import { buildElement } from "#viewer/elements.mjs";
-import { formatEvent, formatOperation, formatSeconds } from "#viewer/format.mjs";
-import { TERM_INK, termColour } from "#viewer/theme.mjs";
+import { formatEvent, formatSeconds } from "#viewer/format.mjs";
 
-/** @import { NodeState, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { NodeState, Run } from "#viewer/types/model.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
-/** Width of an entry in the log table, in pixels. */
-const ENTRY_WIDTH = 74;
 /** Number of events listed around the current time. */
 const EVENTS_SHOWN = 9;
 
@@ -20,13 +17,8 @@ const EVENTS_SHOWN = 9;
  */
 export function renderInspector(panel, run, view) {
   const states = [...run.replay.at(view.t).values()];
-  const parts = [
-    nodesTable(run, states, view),
-    logsTable(run, states, view, Math.max(4, Math.floor((panel.clientWidth - 40) / ENTRY_WIDTH))),
-    storesTable(run, states),
-    eventsList(run, view),
-  ];
-  panel.replaceChildren(buildElement("h3", {}, `State at ${formatSeconds(view.t)}`), ...parts.filter(Boolean));
+  const parts = [nodesTable(run, states, view), storesTable(run, states), eventsList(run, view)];
+  panel.replaceChildren(buildElement("h3", {}, `State at ${formatSeconds(view.t)}`), ...parts);
 }
 
 /** @param {...string} names */
@@ -164,88 +156,6 @@ export function nodesBehind(states, key) {
     .filter(({ applied, store }) => (applied ?? 0) < newest.applied && store.get(key) !== newest.store.get(key))
     .map(({ node }) => node)
     .sort((a, b) => a - b);
-}
-
-/**
- * Returns about `count` log indexes in ascending order. They are chosen backwards from the last index of each log
- * (`ends`), so that a short log, such as that of a stale leader, is shown too.
- * @param {number[]} ends
- * @param {number} count
- */
-export function chooseLogIndexes(ends, count) {
-  /** @type {Set<number>} */
-  const indexes = new Set();
-  for (let back = 0; indexes.size < count && back < count; back++) {
-    for (const end of ends) if (end >= back && (back === 0 || indexes.size < count)) indexes.add(end - back);
-  }
-  return [...indexes].sort((a, b) => a - b);
-}
-
-/**
- * Returns a table of the last entries of each node's log, coloured by term like the role bars.
- * @param {Run} run
- * @param {NodeState[]} states
- * @param {View} view
- * @param {number} maxEntries
- */
-function logsTable(run, states, view, maxEntries) {
-  // One entry's width is reserved for the last column, and one for the gaps.
-  const indexes = chooseLogIndexes(
-    states.map(({ log }) => log.length - 1),
-    maxEntries - 2,
-  );
-  if (!run.isRaft || !indexes.length) return null;
-
-  const columns = indexes.flatMap((index, at) => (index > (indexes[at - 1] ?? -1) + 1 ? [null, index] : [index]));
-  /** @param {NodeState} state */
-  const uncommitted = ({ log, committed }) =>
-    committed === null ? "–" : String(Math.max(0, log.length - 1 - committed));
-  const rows = states.map((state) =>
-    buildElement(
-      "tr",
-      { class: view.node === state.node ? "chosen" : null },
-      buildElement("th", { scope: "row" }, run.name(state.node)),
-      columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index))),
-      buildElement("td", {}, uncommitted(state)),
-    ),
-  );
-
-  return captionedTable(
-    "Logs: the last entries of each log. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.",
-    tableHead("log", ...columns.map((index) => String(index ?? "…")), "uncommitted"),
-    rows,
-    "grid logs",
-  );
-}
-
-/**
- * @param {Run} run
- * @param {NodeState} state
- * @param {number} index
- */
-function entryCell(run, state, index) {
-  const entry = state.log[index];
-  if (index <= state.purged && state.purged > 0) return buildElement("td", { class: "faint" }, "(…)");
-  if (!entry) return buildElement("td", { class: "faint" }, "");
-
-  const operation = run.byRequestId.get(entry.requestId);
-  // Commands are unknown if the application does not report them.
-  const text = operation
-    ? shortText(operation)
-    : (entry.requestId ?? (run.replay.commands.hasCommands ? "no command" : "?"));
-  const classes = [state.committed !== null && index <= state.committed ? "committed" : "", "entry"].join(" ");
-  const title = `entry ${index}, term ${entry.term} of n${entry.leader}: ${operation ? `#${operation.id} ${formatOperation(operation)}` : text}`;
-  return buildElement(
-    "td",
-    { class: classes, title, style: `--term: ${termColour(entry.term)}; --term-ink: ${TERM_INK}` },
-    buildElement("b", {}, `T${entry.term}${state.applied !== null && index <= state.applied ? " •" : ""}`),
-    buildElement("span", {}, text),
-  );
-}
-
-/** @param {Operation} operation */
-function shortText({ op, seat, buyer, value }) {
-  return op === "get" ? `${seat}?` : op === "delete" ? `${seat}−` : `${seat}=${buyer ?? value}`;
 }
 
 /**

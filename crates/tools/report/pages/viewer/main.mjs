@@ -6,8 +6,7 @@ import {
   formatMessage,
   setUpCopyButton,
   setUpFilters,
-  setUpKeys,
-  setUpPlayback,
+  setUpPlayer,
   setUpSearch,
   setUpTheme,
 } from "#viewer/controls.mjs";
@@ -24,19 +23,20 @@ import { playbackStartTime, stillFrameTime } from "#viewer/playback_speed.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
 import { buildRun, certificateTime } from "#viewer/run_model.mjs";
 import { renderMinorityOutageNotes, renderTables } from "#viewer/tables.mjs";
+import { TERM_INK, termColour } from "#viewer/theme.mjs";
 import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
 import { createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
 import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "#viewer/view.mjs";
 import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
 
-/** @import { Player } from "#viewer/playback.mjs" */
+/** @import { Playback } from "#viewer/playback.mjs" */
 /** @import { TimelineTheme } from "#viewer/timeline.mjs" */
 /** @import { PageData, RunData } from "#json" */
 /** @import { Interval, Operation, Run, TracedRequest } from "#viewer/types/model.d.ts" */
 /** @import { Overview } from "#viewer/types/cluster.d.ts" */
 /** @import { HostRow, SelectOperation, TimelineFrame } from "#viewer/types/timeline.d.ts" */
-/** @import { TimelineItem, TimelineRows, TourStop, VisibleMessages } from "#viewer/types/timeline.d.ts" */
+/** @import { TimelineItem, TimelineRows, VisibleMessages } from "#viewer/types/timeline.d.ts" */
 
 /**
  * Builds a run together with all the indexes that the viewer needs.
@@ -74,7 +74,7 @@ async function start() {
     runs,
     view,
   });
-  const stops = buildTour(runs);
+  view.tour = buildTour(runs);
 
   /** @param {Operation} operation */
   const onSelect = (operation) => {
@@ -97,17 +97,18 @@ async function start() {
     flush();
     panes[index].reveal(target);
   };
-  // The tables must have their final height before the page scrolls to a position below them.
+  // The diagrams and tables must have their final size before the page scrolls.
   const flush = () => {
+    overview.fit();
     for (const pane of panes) pane.flush();
   };
 
   const shards = Math.max(...runs.map((run) => run.scopes.filter((scope) => scope !== "all").length));
-  const panes = runs.map((run) => createPane(run, view, stops, onSelect, shards));
+  const panes = runs.map((run) => createPane(run, view, onSelect, shards));
   document.getElementById("panes").replaceChildren(...panes.map(({ container }) => container));
   document.getElementById("panes").classList.add(`n${runs.length}`);
 
-  const tour = setUpTour(view, runs, stops, flush);
+  const showStop = setUpTour(view, flush);
   /**
    * @param {Run} run
    * @param {TimelineItem} target
@@ -128,11 +129,10 @@ async function start() {
     }
   };
   setUpTheme(redraw);
-  const playback = setUpPlayback(view, runs, overview);
-  setUpKeys(view, playback, tour);
-  setUpZoom(view);
+  const playback = setUpPlayer(view, runs, showStop);
+  playback.load(view, overview);
 
-  view.set({ t: stops[0]?.t ?? 0 });
+  view.set({ t: view.tour[0]?.t ?? 0 });
   const violation = page.explanation && runs[0].outcome.violations[0];
   if (page.log) setUpLog(document.getElementById("log"), page.log, runs[0], view);
   if (violation) setUpCertificate(document.getElementById("certificate"), runs[0], page.explanation, view, onSelect);
@@ -141,8 +141,8 @@ async function start() {
     view.show(t - VIOLATION_LEAD_MS, t + VIOLATION_LEAD_MS / 4, { t });
   }
 
-  setUpOverview(view, runs, overview, violation ? null : playback.player);
-  const raftView = setUpRaftView(page.scenario.title || page.scenario.name, view, runs, playback.player);
+  setUpOverview(view, runs, overview, violation ? null : playback);
+  const raftView = setUpRaftView(page.scenario.title || page.scenario.name, view, runs, playback);
   syncHash(view, raftView);
   addEventListener("resize", redraw);
   setUpPrint(redraw);
@@ -150,21 +150,20 @@ async function start() {
     for (const pane of panes) pane.invalidate();
   });
   redraw();
-  openLegendIfRoom();
+  setUpLegend();
 
   // Exposed for the browser console and for tests.
-  globalThis.schism = { runs, view, stops, raftView };
+  globalThis.schism = { runs, view, raftView };
   document.documentElement.dataset.ready = "true";
 }
 
 /**
  * @param {Run} run
  * @param {View} view
- * @param {TourStop[]} stops
  * @param {SelectOperation} onSelect
  * @param {number} shards
  */
-function createPane(run, view, stops, onSelect, shards) {
+function createPane(run, view, onSelect, shards) {
   const canvas = buildElement("canvas", {
     tabindex: "0",
     role: "img",
@@ -210,7 +209,7 @@ function createPane(run, view, stops, onSelect, shards) {
 
   const draw = () => {
     isScheduled = false;
-    frame = drawTimeline(context, run, view, rows, colours, stops);
+    frame = drawTimeline(context, run, view, rows, colours);
     counts.textContent = countsText(frame.messages);
     if (shownOperation !== view.operation) {
       shownOperation = view.operation;
@@ -220,7 +219,7 @@ function createPane(run, view, stops, onSelect, shards) {
     const stateKey = [view.t, view.node, view.routine, [...view.kinds], view.key, view.client].join("|");
     if (stateKey === inspected) return;
     if (performance.now() - inspectedAt > 90) {
-      renderInspector(panel, run, view, colours);
+      renderInspector(panel, run, view);
       inspected = stateKey;
       inspectedAt = performance.now();
     } else {
@@ -284,7 +283,7 @@ function operationWaterfall(run, id) {
 const SCROLL_MARGIN = 40;
 
 /**
- * Scrolls, if necessary, so that a pane's row at `y` is visible between the tour and the scrubber.
+ * Scrolls, if necessary, so that a pane's row at `y` is visible between the tour and the player.
  * @param {HTMLElement} container
  * @param {HTMLElement} stage
  * @param {number} y
@@ -293,17 +292,19 @@ function scrollRowIntoView(container, stage, y) {
   /** @type {HTMLElement} */
   const tour = document.querySelector(".tour");
   const top = tour.offsetHeight;
-  const bottom = document.querySelector(".scrubber").getBoundingClientRect().top - SCROLL_MARGIN;
+  const bottom = document.querySelector(".player").getBoundingClientRect().top - SCROLL_MARGIN;
   const row = stage.getBoundingClientRect().top + y;
   if (row >= top + SCROLL_MARGIN && row <= bottom) return;
   const head = container.getBoundingClientRect().top - top;
   scrollBy({ top: row - head <= bottom ? head : row - bottom });
 }
 
-/** Opens the legend if the first timeline remains visible with it open. */
-function openLegendIfRoom() {
+/** Colours the legend, and opens it if the first timeline remains visible with it open. */
+function setUpLegend() {
   /** @type {HTMLDetailsElement} */
   const legend = document.querySelector(".legend");
+  legend.style.setProperty("--term", termColour(1));
+  legend.style.setProperty("--term-ink", TERM_INK);
   legend.open = true;
   const top = document.querySelector(".top").getBoundingClientRect().top;
   legend.open = document.querySelector(".stage").getBoundingClientRect().top - top < innerHeight / 2;
@@ -450,74 +451,62 @@ function hitText(run, hit) {
 
 /**
  * @param {View} view
- * @param {Run[]} runs
- * @param {TourStop[]} stops
  * @param {() => void} flush
  */
-function setUpTour(view, runs, stops, flush) {
+function setUpTour(view, flush) {
   const container = document.getElementById("stops");
   const text = document.getElementById("stop-text");
   /** @param {number} index */
   const go = (index) => {
-    const stop = stops[Math.min(Math.max(index, 0), stops.length - 1)];
+    const stop = view.tour[index];
     if (!stop) return;
-    view.show(stop.from, stop.until, {
-      stop: stop.number - 1,
-      t: stop.t,
-      operation: stop.operations[0] ?? null,
-      node: null,
-      hover: null,
-    });
+    view.show(stop.from, stop.until, { stop: index, t: stop.t, operation: stop.operation, node: null, hover: null });
     flush();
 
-    scrollToStop(container.closest(".tour"), stop);
-    const button = buttons[stop.number - 1];
-    container.scrollLeft = button.offsetLeft - container.offsetLeft - SCROLL_MARGIN;
+    scrollToDiagrams(container.closest(".tour"));
+    container.scrollLeft = buttons[index].offsetLeft - container.offsetLeft - SCROLL_MARGIN;
   };
 
-  const buttons = stops.map((stop, index) =>
+  const buttons = view.tour.map((stop, index) =>
     buildElement(
       "li",
       {},
       buildElement(
         "button",
         { type: "button", onclick: () => go(index) },
-        buildElement("b", {}, String(stop.number)),
+        buildElement("b", {}, String(index + 1)),
         ` ${stop.title}`,
       ),
     ),
   );
   container.replaceChildren(...buttons);
   const show = () => {
-    const stop = view.stop === null ? null : stops[view.stop];
     for (const [index, button] of buttons.entries()) {
       button.firstElementChild.setAttribute("aria-current", index === view.stop ? "step" : "false");
     }
-    const prefix = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
-    text.textContent = stop ? `${prefix}${stop.text}` : "Guided tour of the key events: press n, or choose a number.";
+    // A screen reader announces every rewrite.
+    const sentence = view.shownStop?.text ?? "Guided tour of the key events: press Next, or choose a number.";
+    if (text.textContent !== sentence) text.textContent = sentence;
   };
 
-  document.getElementById("previous").addEventListener("click", () => go((view.stop ?? 1) - 1));
-  document.getElementById("next").addEventListener("click", () => go((view.stop ?? -1) + 1));
-  view.onChange((changed) => changed.includes("stop") && show());
+  view.onChange(show);
   show();
-  return { go };
+  return go;
 }
 
 /**
- * Moves the cluster diagrams between the tour and the timelines, and scrolls to them. If the page that embeds the
- * viewer has its own diagrams, scrolls to the timelines.
+ * Moves the cluster diagrams between the tour and the timelines, and scrolls to them.
  * @param {HTMLElement} tour
- * @param {TourStop} stop
  */
-function scrollToStop(tour, stop) {
+function scrollToDiagrams(tour) {
   const overview = document.getElementById("opening");
-  if (!overview.hidden) tour.after(overview);
+  // The diagrams of an enclosing page do not follow the tour.
+  overview.hidden = false;
+  tour.after(overview);
   tour.parentElement.style.setProperty("--tour-height", `${tour.offsetHeight}px`);
 
   // On a narrow screen, the systems are stacked.
-  const systems = document.querySelectorAll(overview.hidden ? ".pane" : ".cluster");
-  systems[stop.system ?? 0].scrollIntoView({ block: "start" });
+  overview.querySelector(".cluster:not([data-dimmed])").scrollIntoView({ block: "start" });
 }
 
 /**
@@ -561,19 +550,19 @@ function setUpDifferences(page, runs, onSelect) {
  *
  * If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
  * selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
- * motion see a still frame instead. Without a `player`, the view stays where it is.
+ * motion see a still frame instead. Without a `playback`, the view stays where it is.
  * @param {View} view
  * @param {Run[]} runs
  * @param {Overview} overview
- * @param {Player | null} player
+ * @param {Playback | null} playback
  */
-function setUpOverview(view, runs, overview, player) {
+function setUpOverview(view, runs, overview, playback) {
   // The playground shows its own diagrams above the embedded viewer.
   const isBelowDiagrams = window.name === "below-diagrams";
   document.getElementById("opening").hidden = isBelowDiagrams;
+  view.onChange(() => overview.invalidate());
   if (isBelowDiagrams) return;
 
-  view.onChange(() => overview.invalidate());
   /** @param {string} hash */
   const followLink = (hash) => {
     const { t, from, node, operation } = fromHash(hash);
@@ -583,24 +572,24 @@ function setUpOverview(view, runs, overview, player) {
     return targetsTimeline || t !== undefined;
   };
   addEventListener("hashchange", ({ newURL }) => {
-    if (followLink(new URL(newURL).hash)) player?.stop();
+    if (followLink(new URL(newURL).hash)) playback?.stop();
   });
-  if (followLink(location.hash) || !player || !overview.highlights.length) return;
+  if (followLink(location.hash) || !playback || !overview.highlights.length) return;
 
   // A comparison does not open with its outcome.
   const isAtStart = isMotionAllowed() || runs.length > 1;
   view.set({ t: isAtStart ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights) });
   if (!isMotionAllowed()) return;
-  player.start();
+  playback.start();
 
   const autoplay = new AbortController();
   const end = () => {
-    player.stop();
+    playback.stop();
     autoplay.abort();
   };
   const { signal } = autoplay;
   /** @param {EventTarget} target */
-  const isPlaybackControl = (target) => target instanceof Element && target.closest(".scrubber button");
+  const isPlaybackControl = (target) => target instanceof Element && target.closest("#play");
   addEventListener("pointerdown", ({ target }) => (isPlaybackControl(target) ? autoplay.abort() : end()), {
     signal,
     capture: true,
@@ -651,26 +640,19 @@ function setUpPrint(redraw) {
   });
 }
 
-/** @param {View} view */
-function setUpZoom(view) {
-  document.getElementById("in").addEventListener("click", () => view.zoom(0.5));
-  document.getElementById("out").addEventListener("click", () => view.zoom(2));
-  document.getElementById("all").addEventListener("click", () => view.show(0, view.end));
-}
-
 /**
  * Creates the Raft view, and shows the button that opens it if any run has Raft state.
  * @param {string} title
  * @param {View} view
  * @param {Run[]} runs
- * @param {Player} player
+ * @param {Playback} playback
  */
-function setUpRaftView(title, view, runs, player) {
+function setUpRaftView(title, view, runs, playback) {
   const button = document.getElementById("open-raft");
   const raftView = new RaftView(document.getElementById("raft"), {
     closeLabel: "Timelines",
     onMove: (position) => {
-      player.stop();
+      playback.stop();
       history.replaceState(null, "", `#${toRaftLink(position)}`);
     },
     onClose: ({ t }) => {

@@ -1,8 +1,9 @@
 // Automatic playback speed: fast in general, and slow around highlights such as faults and leader changes.
 
-import { isShownOnDiagram } from "#viewer/cluster_scene.mjs";
+import { arrivalTime, isShownOnDiagram } from "#viewer/cluster_messages.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
 
+/** @import { Layer } from "#json" */
 /** @import { FeaturedSale, Interval, Run } from "#viewer/types/model.d.ts" */
 /** @import { PlaybackHighlight } from "#viewer/types/cluster.d.ts" */
 
@@ -121,12 +122,15 @@ export const animationTimingAt = (speed) => ({
 });
 
 /**
- * Returns the times at which a cluster diagram changes, in ascending order. The Step button jumps between them.
+ * Returns the times at which a cluster diagram changes, in ascending order.
  * @param {Run[]} runs
+ * @param {Layer[]} [layers] The kinds of message that count. By default, heartbeats do not.
  */
-export function stepTimes(runs) {
+export function stepTimes(runs, layers = ["copies", "votes"]) {
   const times = runs.flatMap((run) => [
-    ...run.messages.filter((message) => isShownOnDiagram(run, message)).flatMap(({ sent, end }) => [sent, end]),
+    ...run.messages
+      .filter((message) => isShownOnDiagram(run, message, layers))
+      .flatMap((message) => [message.sent, arrivalTime(message)]),
     ...run.roles.map(({ from }) => from),
     ...run.operations.flatMap(({ start, end }) => [start, end]),
     ...run.faults.flatMap(({ from, until }) => [from, until]),

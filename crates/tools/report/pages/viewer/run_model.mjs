@@ -61,6 +61,7 @@ export function buildRun(page, raw, index, minEnd = 0) {
     events,
     operations,
     end,
+    heartbeatMs: page.scenario.heartbeat_ms,
     sites,
     siteOfHost,
     siteOfClient,

@@ -7,8 +7,6 @@ import { requestIdOf } from "#viewer/decode.mjs";
 
 /** Simulated time in ms after which a customer is shown as waiting. */
 export const SALE_WAIT_THRESHOLD_MS = 300;
-/** Message kinds that replicate commands between servers. */
-const REPLICATION_KINDS = new Set(["append_entries", "replicate", "anti_entropy", "install_snapshot"]);
 /** How long a seat stays visible after the last response about it, in ms. This does not apply to the featured seat. */
 const SEAT_LINGER_MS = 1000;
 /** Time in ms for which every system must have a stable leader before playback ends. */
@@ -24,24 +22,9 @@ export function indexSale(run, clientOf) {
   const purchases = run.operations.filter(({ buyer }) => buyer).sort((a, b) => a.start - b.start);
   if (!purchases.length) return null;
 
-  const { carried, applied, acknowledged } = traceReplication(run);
+  const { applied, acknowledged } = findOutcomes(run);
   const messages = mapRequestsToPurchases(run, purchases, clientOf);
-  for (const operation of purchases) {
-    const copies = (carried.get(operation.requestId) ?? []).filter(({ message }) => message.sent <= operation.end);
-    const replies = run.messages.filter(({ cause }) => cause && copies.some(({ message }) => message === cause));
-    for (const message of [...copies.map((copy) => copy.message), ...replies]) messages.set(message, operation);
-  }
-
   const doubleSales = findDoubleSales(run, purchases, applied);
-  for (const { resolution } of doubleSales) {
-    const correction =
-      resolution &&
-      (carried.get(resolution.winner.requestId) ?? []).find(
-        ({ node, t }) => node === resolution.node && t === resolution.t,
-      );
-    if (correction) messages.set(correction.message, resolution.winner);
-  }
-
   const seats = [...new Set(purchases.map(({ key }) => key))];
   const customersBySeat = seats.map(
     (seat) => new Set(purchases.filter(({ key }) => key === seat).map(({ client }) => client)),
@@ -50,53 +33,21 @@ export function indexSale(run, clientOf) {
 }
 
 /**
- * Traces how requests were replicated. Returns the messages that carried each request, the commands that each node
- * applied (in order), and the time at which each request was acknowledged.
+ * Returns the commands that the nodes applied, in order, and the time at which each request was acknowledged.
  * @param {Run} run
  */
-function traceReplication(run) {
-  const { events } = run;
-  const byId = new Map(run.messages.map((message) => [message.id, message]));
-  /** @type {Map<number, Message>} */
-  const last = new Map();
-  /** @type {Map<string, { node: number, message: Message, t: number }[]>} */
-  const carried = new Map();
+function findOutcomes({ events }) {
   /** @type {AppliedCommand[]} */
   const applied = [];
   /** @type {Map<string, number>} */
   const acknowledged = new Map();
-  /**
-   * @param {number} node
-   * @param {string} requestId
-   * @param {number} t
-   */
-  const recordReceipt = (node, requestId, t) => {
-    const message = last.get(node);
-    if (!message) return;
-    if (!carried.has(requestId)) carried.set(requestId, []);
-    carried.get(requestId).push({ node, message, t });
-  };
-
   for (let i = 0; i < events.count; i++) {
     const name = events.name(i);
-    const node = events.host[i];
     const t = events.t[i];
-    if (name === "deliver") {
-      const message = byId.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`);
-      if (REPLICATION_KINDS.has(message?.kind)) last.set(node, message);
-      // A client request is not replication: the receiving server decides itself.
-      else if (message?.kind === "request") last.delete(node);
-    } else if (name === "append") {
-      recordReceipt(node, requestIdOf(events, i, "command"), t);
-    } else if (name === "acknowledge") {
-      acknowledged.set(requestIdOf(events, i, "request_id"), t);
-    } else if (name === "apply") {
-      const requestId = requestIdOf(events, i, "request_id");
-      if (!run.isRaft) recordReceipt(node, requestId, t);
-      applied.push({ node, t, requestId });
-    }
+    if (name === "acknowledge") acknowledged.set(requestIdOf(events, i, "request_id"), t);
+    if (name === "apply") applied.push({ node: events.host[i], t, requestId: requestIdOf(events, i, "request_id") });
   }
-  return { carried, applied, acknowledged };
+  return { applied, acknowledged };
 }
 
 /**
@@ -151,7 +102,7 @@ function findDoubleSales(run, purchases, applied) {
       const overwrite =
         winner &&
         applied.find((entry) => entry.requestId === winner.requestId && entry.node === loser.by && entry.t > loser.end);
-      const resolution = winner ? { t: overwrite?.t ?? lastRead.end, node: loser.by, winner, loser } : null;
+      const resolution = winner ? { t: overwrite?.t ?? lastRead.end, winner, loser } : null;
       return [{ key, operations, at: operations[1].end, resolution }];
     })
     .sort((a, b) => a.at - b.at);
@@ -288,7 +239,7 @@ export function carriesReceipt(sale, message) {
 }
 
 /**
- * Returns whether a message belongs to a purchase that is shown.
+ * Returns whether a request or response belongs to a purchase that is shown.
  * @param {SceneIndex} index
  * @param {Message} message
  */

@@ -1,14 +1,16 @@
 // Draws the timeline of one run on a canvas: axis, faults, node roles, client operations and markers.
 import { drawCharts, operationAt, operationBarLabel } from "#viewer/charts.mjs";
-import { readCustomProperties } from "#viewer/elements.mjs";
+import { crown } from "#viewer/cluster_shapes.mjs";
 import { formatOperation } from "#viewer/format.mjs";
 import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "#viewer/messages.mjs";
+import { FONT_FAMILY } from "#viewer/svg_tree.mjs";
+import { TERM_INK, termColour } from "#viewer/theme.mjs";
 import { axisLabels, createTimeScale, truncateToWidth } from "#viewer/timeline_layout.mjs";
 import { isOperationVisible } from "#viewer/view.mjs";
 
 /** @import { Commit, Fault, GroupSpan, Interval, Operation, Run } from "#viewer/types/model.d.ts" */
 /** @import { Connector, TimeScale, TimelineFrame } from "#viewer/types/timeline.d.ts" */
-/** @import { TimelineItem, TimelineRows, TourStop } from "#viewer/types/timeline.d.ts" */
+/** @import { TimelineItem, TimelineRows } from "#viewer/types/timeline.d.ts" */
 /** @import { View } from "#viewer/view.mjs" */
 
 const COLOURS = /** @type {const} */ ([
@@ -34,8 +36,8 @@ const COLOURS = /** @type {const} */ ([
   "vote",
   "heartbeat",
 ]);
-/** Number of colours that terms cycle through. The term number is also drawn where it fits. */
-const TERM_COLOUR_COUNT = 6;
+/** The width in pixels that a crown takes in a role bar. */
+const CROWN_WIDTH = 14;
 
 /** @typedef {ReturnType<typeof readTimelineTheme>} TimelineTheme */
 
@@ -44,13 +46,14 @@ const TERM_COLOUR_COUNT = 6;
  * @param {HTMLElement} element
  */
 export function readTimelineTheme(element) {
-  const style = getComputedStyle(element);
-  return {
-    ...readCustomProperties(element, COLOURS),
-    terms: Array.from({ length: TERM_COLOUR_COUNT }, (_, i) => style.getPropertyValue(`--term${i}`).trim()),
-    small: `11px ${style.fontFamily}`,
-    label: `600 11px ${style.fontFamily}`,
-  };
+  // A canvas does not understand `light-dark()`, so let the element's colour resolve each variable.
+  const colours = /** @type {Record<(typeof COLOURS)[number], string>} */ ({});
+  for (const name of COLOURS) {
+    element.style.color = `var(--${name})`;
+    colours[name] = getComputedStyle(element).color;
+  }
+  element.style.color = "";
+  return { ...colours, small: `11px ${FONT_FAMILY}`, label: `600 11px ${FONT_FAMILY}` };
 }
 
 /**
@@ -60,9 +63,8 @@ export function readTimelineTheme(element) {
  * @param {View} view
  * @param {TimelineRows} rows
  * @param {TimelineTheme} colours
- * @param {TourStop[]} stops
  */
-export function drawTimeline(context, run, view, rows, colours, stops) {
+export function drawTimeline(context, run, view, rows, colours) {
   const scale = createTimeScale(view, rows);
   const messages = messagesInView(run, view);
 
@@ -90,7 +92,7 @@ export function drawTimeline(context, run, view, rows, colours, stops) {
   });
 
   drawCharts(context, run, view, rows, scale, colours);
-  drawTourStops(context, run, view, rows, scale, colours, stops);
+  drawTourStops(context, run, view, rows, scale, colours);
   drawTimeCursors(context, view, rows, scale, colours);
   return { scale, messages };
 }
@@ -250,13 +252,6 @@ function drawRowGuides(context, run, rows, scale, colours, view) {
 }
 
 /**
- * Returns the colour of a term, which is the same in every pane.
- * @param {TimelineTheme} colours
- * @param {number} term
- */
-export const termColour = (colours, term) => colours.terms[term % colours.terms.length];
-
-/**
  * Draws role bars: solid for a leader, striped for a candidate, thin for a follower, and dashed for a crashed node.
  * @param {CanvasRenderingContext2D} context
  * @param {Run} run
@@ -274,33 +269,34 @@ function drawRoleBars(context, run, rows, scale, colours) {
     const lanes = span.scope === "all" ? 1 : shards.length;
     const height = row.ribbon / lanes;
     const y = row.y - row.ribbon / 2 + (span.scope === "all" ? 0 : shards.indexOf(span.scope) * height);
-    const colour = termColour(colours, span.term);
+    const colour = termColour(span.term);
     context.fillStyle = colour;
     if (span.role === "leader") {
       context.fillRect(box.x, y, box.width, height - (lanes > 1 ? 1 : 0));
     } else if (span.role === "candidate") {
       drawStripes(context, box.x, y, box.width, height, colour);
     } else {
-      context.globalAlpha = 0.55;
       context.fillRect(box.x, y + height / 2 - 2, box.width, 3);
-      context.globalAlpha = 1;
     }
 
     const subject =
       span.scope === "all" ? (span.label ?? span.role) : `${run.sites[Number(span.scope)]?.name ?? span.scope}'s keys`;
     const text = `${subject} T${span.term}`;
     if (span.role !== "follower" && box.width > 34 && height >= 8) {
-      context.font = height < 12 ? `600 9px ${colours.small.slice(5)}` : colours.label;
+      context.font = height < 12 ? `600 9px ${FONT_FAMILY}` : colours.label;
       context.textAlign = "left";
-      context.fillStyle = span.role === "leader" ? colours.paper : colours.ink;
-      const shown = truncateToWidth(context, text, box.width - 8) || `T${span.term}`;
+      const crownWidth = span.role === "leader" && box.width > 60 && height >= 12 ? CROWN_WIDTH : 0;
+      if (crownWidth) drawCrown(context, box.x + 5, y + height / 2);
+
+      context.fillStyle = TERM_INK;
+      const shown = truncateToWidth(context, text, box.width - 8 - crownWidth) || `T${span.term}`;
       if (span.role === "candidate") {
         const width = context.measureText(shown).width;
         context.fillStyle = colours.paper;
         context.fillRect(box.x + 4, y + 1, width + 6, height - 2);
         context.fillStyle = colours.ink;
       }
-      context.fillText(shown, box.x + 7, y + height / 2 + (height < 12 ? 3 : 4));
+      context.fillText(shown, box.x + 7 + crownWidth, y + height / 2 + (height < 12 ? 3 : 4));
     }
   }
 
@@ -321,6 +317,21 @@ function drawRoleBars(context, run, rows, scale, colours) {
     context.textAlign = "center";
     if (box.width > 60) context.fillText(kind === "down" ? "× crashed" : "‖ paused", box.x + box.width / 2, row.y + 4);
   }
+}
+
+/**
+ * Draws the crown of the cluster diagrams, from `x` and centred on `y`.
+ * @param {CanvasRenderingContext2D} context
+ * @param {number} x
+ * @param {number} y
+ */
+function drawCrown(context, x, y) {
+  const { points, fill, stroke } = crown({ x, y: y - 5, width: 12, height: 9 }, {}).attributes;
+  const outline = new Path2D(`M${points}z`);
+  context.fillStyle = String(fill);
+  context.fill(outline);
+  context.strokeStyle = String(stroke);
+  context.stroke(outline);
 }
 
 /**
@@ -749,19 +760,17 @@ function drawCallout(context, text, x, y, rows, scale, colours, callouts) {
  * @param {TimelineRows} rows
  * @param {TimeScale} scale
  * @param {TimelineTheme} colours
- * @param {TourStop[]} stops
  */
-function drawTourStops(context, run, view, rows, scale, colours, stops) {
+function drawTourStops(context, run, view, rows, scale, colours) {
   let free = -Infinity;
-  const shown = stops.filter(
-    (stop) => stop.t >= scale.from && stop.t <= scale.until && (stop.system === null || stop.system === run.index),
-  );
-  for (const stop of shown.sort((a, b) => a.t - b.t || a.number - b.number)) {
+  for (const [index, stop] of view.tour.entries()) {
+    if (stop.t < scale.from || stop.t > scale.until || !stop.panels[run.index].claim) continue;
+
     const x = scale.x(stop.t);
     // Shift numbers that would overlap to the right.
     const disc = Math.min(Math.max(x, free), scale.right - 8);
     free = disc + 18;
-    const current = view.stop === stop.number - 1;
+    const current = view.stop === index;
 
     context.strokeStyle = colours.accent;
     context.globalAlpha = current ? 1 : 0.55;
@@ -782,7 +791,7 @@ function drawTourStops(context, run, view, rows, scale, colours, stops) {
     context.fillStyle = current ? colours.paper : colours.accent;
     context.font = colours.label;
     context.textAlign = "center";
-    context.fillText(String(stop.number), disc, 13);
+    context.fillText(String(index + 1), disc, 13);
   }
 }
 

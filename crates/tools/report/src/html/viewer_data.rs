@@ -124,6 +124,7 @@ struct ScenarioData<'a> {
     title: &'a str,
     description: &'a str,
     duration_ns: u64,
+    heartbeat_ms: u64,
     sites: Vec<SiteData<'a>>,
     #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     names: &'a DisplayNames,
@@ -166,6 +167,7 @@ impl ScenarioData<'_> {
             title: &settings.title,
             description: &settings.description,
             duration_ns: settings.timing.duration().whole_nanos(),
+            heartbeat_ms: settings.timing.heartbeat_ms,
             sites,
             names: &settings.names,
             sale: run.spec.workload.sale,

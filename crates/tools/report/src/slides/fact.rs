@@ -7,8 +7,8 @@ use schism_faults::active_faults::affected_links;
 use schism_run::CompletedRun;
 use schism_run::cluster_state::NodeState;
 use schism_scenario::name_suggestions::allowed_names_help;
-use schism_trace::HostId;
 use schism_trace::kv::{Key, Response};
+use schism_trace::{HostId, Role};
 use std::collections::BTreeSet;
 
 /// The form of each fact, for error messages.
@@ -17,6 +17,8 @@ const FORMS: &[&str] = &[
     "quorum",
     "leaders",
     "leader",
+    "candidate",
+    "highest_term",
     "started_faults",
     "ended_faults",
     "distinct_logs",
@@ -42,6 +44,8 @@ pub(crate) enum Fact {
     Quorum,
     Leaders,
     Leader,
+    Candidate,
+    HighestTerm,
     StartedFaults,
     EndedFaults,
     DistinctLogs,
@@ -76,6 +80,8 @@ impl Fact {
             ("quorum", "") => Fact::Quorum,
             ("leaders", "") => Fact::Leaders,
             ("leader", "") => Fact::Leader,
+            ("candidate", "") => Fact::Candidate,
+            ("highest_term", "") => Fact::HighestTerm,
             ("started_faults", "") => Fact::StartedFaults,
             ("ended_faults", "") => Fact::EndedFaults,
             ("distinct_logs", "") => Fact::DistinctLogs,
@@ -112,7 +118,9 @@ impl Fact {
             Fact::Nodes => nodes.len().to_string(),
             Fact::Quorum => (nodes.len() / 2 + 1).to_string(),
             Fact::Leaders => state.cluster.leaders().len().to_string(),
-            Fact::Leader => newest_leader(state),
+            Fact::Leader => newest_with_role(state, Role::Leader),
+            Fact::Candidate => newest_with_role(state, Role::Candidate),
+            Fact::HighestTerm => nodes.iter().map(|node| node.term).max().unwrap_or(0).to_string(),
             Fact::StartedFaults => state.started_faults.len().to_string(),
             Fact::EndedFaults => state.ended_faults.len().to_string(),
             Fact::DistinctLogs => count_distinct_logs(state).to_string(),
@@ -133,9 +141,9 @@ impl Fact {
     }
 }
 
-fn newest_leader(state: &RunState) -> String {
-    let leaders = state.cluster.iter().filter(|(_, node)| node.is_leader());
-    match leaders.max_by_key(|(_, node)| node.term) {
+fn newest_with_role(state: &RunState, role: Role) -> String {
+    let holders = state.cluster.iter().filter(|(_, node)| node.role() == Some(role));
+    match holders.max_by_key(|(_, node)| node.term) {
         Some((id, _)) => id.to_string(),
         None => "nobody".into(),
     }

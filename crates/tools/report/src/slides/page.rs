@@ -1,20 +1,24 @@
 //! The page of a presentation: one file that contains its scripts and its runs.
 
 use crate::html::viewer_data::to_compressed_json;
-use crate::html_page::{self, content_security_policy, embed_modules, escape_html};
+use crate::html_page::{self, content_security_policy, embed_modules, escape_html, script_modules};
 use crate::slides::presentation::Presentation;
 
-const CSS: &str = include_str!("../../pages/slides/slides.css");
+const CSS: &str = concat!(
+    include_str!("../../pages/viewer/theme.css"),
+    include_str!("../../pages/viewer/player.css"),
+    include_str!("../../pages/slides/slides.css")
+);
 
 /// The JavaScript modules as (file name, source) pairs. Other modules import them as `#slides/NAME`.
-pub const SCRIPT_MODULES: &[(&str, &str)] = &[
-    ("controls.mjs", include_str!("../../pages/slides/controls.mjs")),
-    ("frame.mjs", include_str!("../../pages/slides/frame.mjs")),
-    ("main.mjs", include_str!("../../pages/slides/main.mjs")),
-    ("pacing.mjs", include_str!("../../pages/slides/pacing.mjs")),
-    ("player.mjs", include_str!("../../pages/slides/player.mjs")),
-    ("presentation.mjs", include_str!("../../pages/slides/presentation.mjs")),
-];
+pub const SCRIPT_MODULES: &[(&str, &str)] = script_modules!("slides":
+    "controls.mjs",
+    "frame.mjs",
+    "main.mjs",
+    "pacing.mjs",
+    "player.mjs",
+    "presentation.mjs",
+);
 
 impl Presentation {
     /// Renders the page that plays the slides. It cannot access the network.
@@ -46,7 +50,7 @@ impl Presentation {
 
 fn embed_scripts(extra_modules: &[(&str, &str)], entry: &str) -> String {
     let mut modules = Vec::new();
-    for (name, source) in html_page::SCRIPT_MODULES.iter() {
+    for (name, source) in html_page::SCRIPT_MODULES {
         modules.push((format!("#viewer/{name}"), *source));
     }
     for (name, source) in SCRIPT_MODULES {

@@ -2,6 +2,7 @@
 
 use crate::slides::cursor::Cursor;
 use crate::slides::error::{SlideError, find_name};
+use crate::slides::picture::Picture;
 use crate::slides::shown_run::ShownRun;
 use crate::slides::slide::{Question, Slide};
 use schism_trace::time::ScenarioTime;
@@ -9,7 +10,7 @@ use serde::Serialize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-// What fits in the frame of `page/frame.mjs`, at a size that the back of a room can read.
+// What fits in the frame of `pages/slides/frame.mjs`, at a size that the back of a room can read.
 const RUNS_PER_SLIDE: RangeInclusive<usize> = 1..=2;
 const CHOICES: RangeInclusive<usize> = 2..=4;
 const NARRATION_WORDS: RangeInclusive<usize> = 1..=25;
@@ -28,6 +29,8 @@ pub struct CheckedSlide {
     pub question: Option<CheckedQuestion>,
     /// The runs that are shown, as indexes into [`Presentation::runs`].
     pub runs: Vec<usize>,
+    /// What is drawn of them.
+    pub picture: Picture,
     /// The time at which the slide starts.
     #[serde(rename = "from_ns")]
     #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
@@ -40,6 +43,8 @@ pub struct CheckedSlide {
     pub text: String,
     /// The notes for the teacher.
     pub notes: String,
+    /// The rows of a table that follows the notes. The first has the headings.
+    pub notes_table: Vec<Vec<String>>,
 }
 
 /// The choices of a question, and its answer.
@@ -52,7 +57,7 @@ pub struct CheckedQuestion {
     pub answer: usize,
 }
 
-/// Runs, and slides that agree with them. `page/types.d.ts` describes the serialized form.
+/// Runs, and slides that agree with them. `pages/slides/types.d.ts` describes the serialized form.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Presentation {
@@ -80,7 +85,8 @@ impl Presentation {
     /// Returns an error if the slide is malformed or does not fit in a frame, if its event does not occur, or if the
     /// runs contradict its conditions.
     pub fn push(&mut self, slide: &Slide) -> Result<(), SlideError> {
-        let runs = self.find_runs(&slide.show)?;
+        let runs = self.find_runs(slide)?;
+        slide.picture.check(runs.iter().map(|index| &self.runs[*index]))?;
 
         let mut start = Cursor::new(runs.iter().map(|index| &self.runs[*index]));
         match &slide.from {
@@ -105,23 +111,33 @@ impl Presentation {
             None => None,
         };
 
+        let columns = slide.notes_table.first().map_or(0, Vec::len);
+        for row in &slide.notes_table {
+            check_count("cells in a row of `notes_table`", row.len(), columns..=columns)?;
+        }
+
         self.slides.push(CheckedSlide {
             heading,
             question,
             runs,
+            picture: slide.picture.clone(),
             from: start.time(),
             until: stop.time(),
             text,
             notes: stop.fill(&slide.notes)?,
+            notes_table: slide.notes_table.clone(),
         });
         Ok(())
     }
 
-    fn find_runs(&self, names: &[String]) -> Result<Vec<usize>, SlideError> {
-        check_count("runs in `show`", names.len(), RUNS_PER_SLIDE)?;
+    fn find_runs(&self, slide: &Slide) -> Result<Vec<usize>, SlideError> {
+        let is_title_slide = slide.show.is_empty() && slide.question.is_none();
+        if !is_title_slide {
+            check_count("runs in `show`", slide.show.len(), RUNS_PER_SLIDE)?;
+        }
 
         let find = |name: &String| find_name("run", name, self.runs.iter().map(|run| &run.name));
-        names.iter().map(find).collect()
+        slide.show.iter().map(find).collect()
     }
 
     /// Returns the time at which the last slide with any of `runs` stopped.

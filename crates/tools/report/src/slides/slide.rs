@@ -1,5 +1,6 @@
 //! A slide as it is written in a file.
 
+use crate::slides::picture::Picture;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -16,8 +17,11 @@ pub struct Slide<Q = Question> {
     pub title: Option<String>,
     /// The question, which is asked before the slide plays.
     pub question: Option<Q>,
-    /// The names of the runs to show side by side: one or two.
+    /// The names of the runs to show side by side: one or two, or none on a title slide.
     pub show: Vec<String>,
+    /// What is drawn of those runs.
+    #[serde(default)]
+    pub picture: Picture,
     /// The slide starts when these conditions first hold. By default, it starts where its runs were last shown.
     pub from: Option<Conditions>,
     /// The slide plays until these conditions hold.
@@ -34,6 +38,9 @@ pub struct Slide<Q = Question> {
     /// The notes for the teacher.
     #[serde(default)]
     pub notes: String,
+    /// The rows of a table that follows the notes. The first has the headings.
+    #[serde(default)]
+    pub notes_table: Vec<Vec<String>>,
 }
 
 impl<Q> Slide<Q> {
@@ -43,12 +50,14 @@ impl<Q> Slide<Q> {
             title: self.title,
             question,
             show: self.show,
+            picture: self.picture,
             from: self.from,
             until: self.until,
             then_ms: self.then_ms,
             expect: self.expect,
             text: self.text,
             notes: self.notes,
+            notes_table: self.notes_table,
         }
     }
 }

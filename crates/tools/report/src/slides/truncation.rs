@@ -29,6 +29,7 @@ impl Presentation {
     pub fn hide_later_events(&mut self) {
         for slide in &mut self.slides {
             slide.notes.clear();
+            slide.notes_table.clear();
         }
 
         for index in 0..self.runs.len() {

@@ -1,5 +1,6 @@
 // What the cluster diagrams derive from a run: its scenes, captions and playback.
 
+import type { Layer } from "#json";
 import type { DiagramTarget, Tone, TonedText } from "#viewer/types/cluster_diagram.d.ts";
 import type { Point } from "#viewer/types/dom.d.ts";
 import type {
@@ -35,6 +36,7 @@ export interface Scene extends Cluster {
   unavailable: Set<number>;
   logs: Map<number, LogRecord[]>;
   pair: Conflict | null;
+  loss?: Conflict | null;
   tickets: Ticket[];
   /** The key of the seat to which the tickets refer. */
   seat?: number;
@@ -52,12 +54,15 @@ export interface Ticket extends TonedText {
 /** The details of each kind of claim. */
 interface ClaimDetails {
   conflict: { operations: Operation[] };
+  lost_write: { operations: Operation[] };
   lost_writes: { count: number };
   violation: { check: string; at: number };
   takeover: { node: number };
   local_takeover: { node: number; term: number; site: string; standby: number; isNew: boolean };
   split_brain: { nodes: number[] };
-  leader: { node: number; term: number; isNew: boolean };
+  leader: { node: number; term: number };
+  new_leader: { node: number; term: number };
+  elected: { node: number; term: number };
   leaders: { nodes: number[] };
   leader_without_quorum: { node: number; term: number } & VoteCount;
   leader_down: { node: number; term: number };
@@ -74,8 +79,6 @@ interface ClaimDetails {
   links_down: { count: number };
   client_links_down: object;
   running: object;
-  quorum_rule: { voters: number };
-  standby_rule: object;
   wants: { purchase: Operation };
   waits: { purchase: Operation; quorum: VoteCount | null };
   receipt: { purchase: Operation };
@@ -100,6 +103,14 @@ export type SelectOnDiagram = (run: Run, target: DiagramTarget, position: Point)
 export interface FrameOptions {
   /** Simulated time per unit of real time. At 0, everything that has happened is fully drawn, and nothing later. */
   speed: number;
+  /** The parts to draw. The default is all of them. */
+  layers?: Layer[];
+  /** The names of the nodes and clients to emphasize. If there are any, the others are dimmed. */
+  focus?: string[];
+  /** Messages that have arrived or been dropped since this time stay as arrows. */
+  since?: number;
+  /** Leaves out the tickets and the messages of clients. */
+  hidesRequests?: boolean;
   showsAllMessages?: boolean;
   showsIdleCustomers?: boolean;
 }

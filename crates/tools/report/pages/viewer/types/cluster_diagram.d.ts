@@ -8,14 +8,16 @@ export interface ClusterDiagram {
   sites: ClusterSite[];
   /** Links that separate the nodes into sides are drawn as a partition line, and others with a cross. */
   blockedLinks?: DirectedLink[];
-  /** Texts on the links between two nodes, such as delays. */
-  linkLabels?: (TonedText & { link: number[] })[];
   messages?: DiagramMessage[];
+  /** The text on the line that joins conflicting receipts, such as `sold twice`. */
+  conflictLabel?: string;
+  /** Sets of nodes to outline. A node that is in several is marked. */
+  groups?: { name: string; nodes: number[] }[];
   /** If set, each node is a row of a table with this many log indexes, as in figure 7 of the Raft paper. */
   logColumns?: number;
 }
 
-export type Tone = "" | "good" | "bad" | "grey";
+export type Tone = "" | "good" | "bad" | "grey" | "warn" | "vote";
 
 export interface TonedText {
   text: string;
@@ -35,12 +37,19 @@ export interface DiagramNode {
   name: string;
   /** A partial leader leads only some of the keys. */
   role?: "leader" | "partial leader" | "candidate" | "follower";
-  /** A short text beside the name, such as `term 2` or `standby`. */
+  /** A short text beside the name, such as `standby`. */
   detail?: string;
+  /** If set, the detail has the colour of this term. */
+  term?: number;
   /** What has stopped the node, such as `crashed`. It replaces the detail. */
   fault?: string | null;
-  /** How many nodes store the leader's newest entry, such as `2 of 5`. */
-  counter?: TonedText | null;
+  /** A text below the node, such as the number of its votes. */
+  badge?: TonedText | null;
+  /** How much of its timeout has passed, from 0 to 1. A leader has no timer. */
+  timer?: number | null;
+  isDimmed?: boolean;
+  /** Draws a ring around the node. */
+  isHighlighted?: boolean;
   /** Oldest first. The newest entries that fit are drawn. If no node has a log, no space is reserved for logs. */
   log?: DiagramEntry[];
   /** From 0 to 1, while the crown appears. */
@@ -61,6 +70,7 @@ export interface DiagramClient {
   id: number;
   name: string;
   ticket?: DiagramTicket | null;
+  isDimmed?: boolean;
 }
 
 /** A good ticket is a receipt. Bad tickets are conflicting receipts, and a line joins those that are not void. */
@@ -74,24 +84,42 @@ export interface DiagramTarget {
   node?: number;
   link?: number[];
   client?: number;
+  /** The `id` of a message. */
+  message?: string;
+  partition?: true;
 }
 
 export interface DiagramMessage {
   from: DiagramTarget;
   to: DiagramTarget;
-  /** From 0 at the sender to 1 at the receiver. */
+  /** From 0 at the sender to 1 at the receiver, or at the place where the message is dropped. */
   progress: number;
-  kind: "data" | "vote" | "receipt" | "routine" | "dropped";
+  kind: MessageKind;
+  /** A dropped message stops at the partition, at a stopped receiver, or else halfway. */
+  isDropped?: boolean;
+  /** Draws an arrow from the sender. Otherwise, only the message itself is drawn. */
+  hasArrow?: boolean;
+  /** It is omitted if it would cover another text. */
+  label?: string;
+  /** If set, the message can be selected. */
+  id?: string;
   opacity?: number;
 }
 
-export type DiagramTheme = Record<"ink" | "faint" | "line" | "well" | "paper" | "accent" | "good" | "bad", string>;
+export type MessageKind = "heartbeat" | "vote" | "copy" | "request" | "receipt" | "other";
+
+export type DiagramTheme = Record<
+  "ink" | "faint" | "line" | "well" | "paper" | "accent" | "good" | "bad" | "warn" | "vote",
+  string
+>;
 
 export interface DiagramSize {
   width: number;
   height: number;
   /** Clients are omitted to keep the text this large. It is smaller only if the nodes would not fit otherwise. */
   minFontSize?: number;
+  /** A smaller text leaves more space for the labels of messages. */
+  maxFontSize?: number;
 }
 
 /** The sites on one side of the links. */
@@ -141,8 +169,12 @@ export type Curve = [Point, Point, Point, Point];
 export interface ClusterViewOptions {
   /** The start of the accessible names of the picture and its buttons. */
   title: string;
-  /** If set, every node and link is a button. The position is in the viewport. */
+  /** Whether links and the partition are buttons. By default, only links are. */
+  targets?: ("link" | "partition")[];
+  /** If set, every node, and every message with an ID, is a button. The position is in the viewport. */
   onSelect?: ((target: DiagramTarget, position: Point) => void) | null;
+  /** Whether the text is as large as that around the picture, rather than as large as possible. */
+  inheritsFontSize?: boolean;
   /** If set, every client is a button too, with this label. */
   labelClient?: ((client: DiagramClient) => string) | null;
 }

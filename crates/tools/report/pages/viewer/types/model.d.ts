@@ -20,6 +20,7 @@ export interface Run {
   because: string | null;
   safetyChecks: boolean[];
   end: number;
+  heartbeatMs: number;
 
   names: string[];
   nodes: number[];
@@ -299,10 +300,13 @@ export interface SceneIndex {
   ends: Float64Array;
   ofClient: Map<number, Operation[]>;
   starts: Map<number, Float64Array>;
-  conflicts: Conflict[];
+  conflicts: CertifiedPair[];
+  /** A lost write, and the operation that proves the loss. */
+  loss: CertifiedPair | null;
   clientOf: Map<Message, number>;
   receiptMessages: Set<Message>;
   previousOnRoute: Map<Message, Message | undefined>;
+  causes: CauseIndex;
   standby: number | null;
   /** A cache, keyed by the indexes of the active faults. */
   sides: Map<string, Partition>;
@@ -310,6 +314,25 @@ export interface SceneIndex {
   logs: LogIndex | null;
   sale: Sale | null;
   featured: FeaturedSale | null;
+}
+
+export interface CauseIndex {
+  purposes: Map<Message, MessagePurpose>;
+  /** The votes that have reached their candidates. */
+  votes: { voter: number; candidate: number; term: number; t: number }[];
+  /** For each node, in time order. Each lasts until the next. */
+  silences: Map<number, Silence[]>;
+  /** The median duration of the timers that ran out. */
+  typicalTimeout: number | null;
+}
+
+export type MessagePurpose =
+  "heartbeat" | "copy" | "vote request" | "vote" | "refusal" | "pre-vote request" | "pre-vote reply";
+
+/** A period in which a node received nothing from a leader. */
+export interface Silence {
+  from: number;
+  expiredAt: number | null;
 }
 
 export interface LogIndex {
@@ -327,6 +350,11 @@ export interface LogRecord extends Pick<DiagramEntry, "state" | "index" | "term"
 export interface Conflict {
   operations: Operation[];
   at: number;
+}
+
+/** Two operations that a check cites. The diagram shows them at least until their split-brain ends. */
+export interface CertifiedPair extends Conflict {
+  until: number;
 }
 
 export interface Partition {
@@ -355,7 +383,7 @@ export interface AppliedCommand {
 
 export interface DoubleSale extends Conflict {
   key: number;
-  resolution: { t: number; node: number; winner: Operation; loser: Operation } | null;
+  resolution: { t: number; winner: Operation; loser: Operation } | null;
 }
 
 export interface FeaturedSale extends Interval {
