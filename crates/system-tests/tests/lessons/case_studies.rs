@@ -28,7 +28,7 @@ fn correct_letters_differ_between_cases() {
 
     // Each sequence uses the first three letters, and differs from all earlier sequences.
     for (number, sequence) in letters.iter().enumerate() {
-        for letter in ["a", "b", "c"] {
+        for letter in ["A", "B", "C"] {
             assert!(sequence.contains(&letter.to_string()), "{letters:?}");
         }
         assert!(!letters[..number].contains(sequence), "{letters:?}");
