@@ -207,7 +207,7 @@ test("a frame depends only on the time, not on earlier frames", () => {
 test("messages are too few to merge into lines, and none is a receipt while no client is served", () => {
   const messagesAt = (t) => frameAt(busyRuns[0], t, { speed: 1.2 }).diagram.messages;
   for (let t = 0; t < busyRuns[0].end; t += 250) {
-    assert.ok(messagesAt(t).filter(({ kind }) => kind !== "dropped").length < 60, `${t}`);
+    assert.ok(messagesAt(t).filter(({ isDropped }) => !isDropped).length < 60, `${t}`);
   }
 
   const hasReceipt = (t) => messagesAt(t).some(({ kind }) => kind === "receipt");

@@ -22,8 +22,8 @@ declare module "#json" {
     name: string, customer: CustomerView | null };
   export type PlanResponse = { scenario: string, title: string, description: string, duration_ms: number, operations:
     number, sites: Array<SiteConfig>, nodes: Array<string>, faults: Array<PlannedFault>, systems: Array<string> };
-  export type PlannedFault = { description: string, links: Array<[string, string]>, blocked_links: Array<[string,
-    string]>, nodes: Array<string> } & Fault;
+  export type PlannedFault = { description: string, links: Array<[string, string]>, is_partition: boolean, nodes:
+    Array<string> } & Fault;
   export type PlayerView = { id: number, name: string, side: number, key: string | null, is_bot: boolean, outcome:
     string | null };
   export type PlaygroundRunConfig = { scenario?: string, toml?: string, seed: JsonSeed, sites?: Array<SiteConfig> |

@@ -2,9 +2,8 @@
 
 declare module "#json" {
   export type CheckedQuestion = { choices: Array<string>, answer: number };
-  export type CheckedSlide = { heading: string, question: CheckedQuestion | null, runs: Array<number>, picture:
-    Picture, from_ns: ScenarioTime, until_ns: ScenarioTime, text: string, notes: string, notes_table:
-    Array<Array<string>> };
+  export type CheckedSlide = { heading: string, question: CheckedQuestion | null, runs: Array<number>, picture: Picture,
+    from_ns: ScenarioTime, until_ns: ScenarioTime, text: string, notes: string, notes_table: Array<Array<string>> };
   export type ColumnTable = { rows: number, columns: { [key in string]: EncodedColumn } };
   export type ComparisonData = { as_expected: boolean, availability: DifferenceData | null, safety: DifferenceData |
     null };

@@ -327,7 +327,7 @@ function renderRunTab(index, isShown) {
  * @param {DisplayOptions} [display]
  */
 function showRun(index, display = { t: runPlayer.view.t }) {
-  const { config: runConfig, answer: response, url, file, duration } = runs[index];
+  const { answer: response, url, file, duration } = runs[index];
   byId("result").hidden = false;
   byId("runs").replaceChildren(...runs.map((_, other) => renderRunTab(other, other === index)));
   byId("verdicts").replaceChildren(...response.outcomes.map(renderVerdict));

@@ -15,7 +15,7 @@ pub use run_config::{JsonSeed, MAX_REQUEST_BYTES};
 
 use error::EngineError;
 use run_config::{PlaygroundRunConfig, generate_for_raft};
-use schism_faults::effect::{FaultEffect, TargetResolver};
+use schism_faults::effect::TargetResolver;
 use schism_faults::kinds::{FaultCatalogueEntry, FaultKind};
 use schism_faults::schedule::Fault;
 use schism_faults::topology::Topology;

@@ -30,7 +30,6 @@ const NEW_LEADER_MS = 2000;
  * @returns {Claim[]}
  */
 export function claimsOf(scene) {
-  const { run, t } = scene;
   const leadership = leadershipClaims(scene);
   if (scene.saleClaims?.length) {
     return [...scene.saleClaims, ...leadershipDuringSale(scene, leadership)].slice(0, MAX_CLAIMS);

@@ -27,7 +27,8 @@ export function indexCauses(run, roles) {
   const causes = { purposes: new Map(), votes: [], silences: new Map(), typicalTimeout: null };
   if (!run.events) return causes;
 
-  const { copies, ballots } = traceEffects(run);
+  const copies = findCopies(run);
+  const ballots = findBallots(run);
   for (const message of run.messages) {
     const { kind, from, to, sent, cause } = message;
     const role = roleAt(from, sent)?.role;
@@ -36,13 +37,15 @@ export function indexCauses(run, roles) {
     } else if ((kind === "append_entries" || kind === "heartbeat") && role === "leader") {
       causes.purposes.set(message, "heartbeat");
     } else if (kind === "vote" && role !== "leader") {
-      causes.purposes.set(message, role === "candidate" ? "vote request" : "pre-vote request");
-    } else if (kind === "vote_reply" && ballots.get(cause)?.t <= sent) {
-      causes.purposes.set(message, "vote");
-      if (message.delivery !== "delivered") continue;
-      causes.votes.push({ voter: from, candidate: to, term: ballots.get(cause).term, t: message.end });
-    } else if (kind === "vote_reply") {
-      causes.purposes.set(message, causes.purposes.get(cause) === "pre-vote request" ? "pre-vote reply" : "refusal");
+      causes.purposes.set(message, role === "candidate" ? "vote request" : "pre-vote");
+    } else if (kind === "vote_reply" && causes.purposes.get(cause) === "pre-vote") {
+      causes.purposes.set(message, "pre-vote");
+    } else if (kind === "vote_reply" && causes.purposes.get(cause) === "vote request") {
+      const { term } = roleAt(to, cause.sent);
+      const isGranted = ballots.get(`${from} ${to} ${term}`) <= sent;
+      causes.purposes.set(message, isGranted ? "vote" : "refusal");
+      if (isGranted && message.delivery === "delivered")
+        causes.votes.push({ voter: from, candidate: to, term, t: message.end });
     }
   }
 
@@ -57,19 +60,34 @@ export function indexCauses(run, roles) {
 }
 
 /**
- * Returns the messages that carry entries, and the first vote for its sender that followed each vote request. The trace has only a
- * hash of each message, so its contents are inferred from what its sender and its receiver did.
+ * Returns the time at which each node first voted for a candidate in a term, keyed by `"voter candidate term"`.
  * @param {Run} run
  */
-function traceEffects(run) {
+function findBallots({ events }) {
+  /** @type {Map<string, number>} */
+  const ballots = new Map();
+  for (let i = 0; i < events.count; i++) {
+    // A committed vote only records who has won.
+    if (events.name(i) !== "vote" || events.field(i, "committed") === 1) continue;
+
+    const key = `${events.host[i]} ${events.field(i, "candidate")} ${events.field(i, "term")}`;
+    if (!ballots.has(key)) ballots.set(key, events.t[i]);
+  }
+  return ballots;
+}
+
+/**
+ * Returns the messages that carry entries. The trace has only a hash of each message, so its contents are inferred from
+ * what its sender and its receiver did.
+ * @param {Run} run
+ */
+function findCopies(run) {
   const { events, messages, operations } = run;
   const byId = new Map(messages.map((message) => [message.id, message]));
   const isSale = operations.some(({ buyer }) => buyer);
 
   const copies = new Set(messages.filter(({ kind }) => kind === "replicate" || kind === "install_snapshot"));
-  /** @type {Map<Message, { term: number, t: number }>} */
-  const ballots = new Map();
-  /** @type {Map<string, Message>} The last message that each node received from a leader, and from each candidate. */
+  /** @type {Map<number, Message>} The last message that each node received from a leader. */
   const received = new Map();
   /** @type {Set<string>} The nodes and the whole milliseconds at which they may send an entry that they store. */
   const writes = new Set();
@@ -79,18 +97,14 @@ function traceEffects(run) {
     const node = events.host[i];
     if (name === "deliver") {
       const message = byId.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`);
-      if (message?.kind === "vote") received.set(`${node} ${message.from}`, message);
-      else if (LEADER_KINDS.has(message?.kind)) received.set(`${node}`, message);
+      if (LEADER_KINDS.has(message?.kind)) received.set(node, message);
       // After these, a node stores an entry of its own.
-      else if (message?.kind === "request" || message?.kind === "vote_reply") received.delete(`${node}`);
-    } else if (name === "vote" && events.field(i, "committed") !== 1) {
-      const request = received.get(`${node} ${events.field(i, "candidate")}`);
-      if (request && !ballots.has(request)) ballots.set(request, { term: events.field(i, "term"), t: events.t[i] });
+      else if (message?.kind === "request" || message?.kind === "vote_reply") received.delete(node);
     } else if (run.isRaft ? STORE_EVENTS.has(name) : name === "apply") {
       // The logs of a sale show only purchases.
       if (isSale && name === "append" && !run.byRequestId.get(requestIdOf(events, i, "command"))?.buyer) continue;
 
-      if (received.has(`${node}`)) copies.add(received.get(`${node}`));
+      if (received.has(node)) copies.add(received.get(node));
       for (let ms = 0; ms <= MAX_WRITE_MS; ms++) writes.add(`${node} ${Math.ceil(events.t[i]) - ms}`);
     }
   }
@@ -104,7 +118,7 @@ function traceEffects(run) {
     if (writes.has(`${message.from} ${Math.floor(message.sent)}`)) lost.add(payload);
     if (lost.has(payload)) copies.add(message);
   }
-  return { copies, ballots };
+  return copies;
 }
 
 /**

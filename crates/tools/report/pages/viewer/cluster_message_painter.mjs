@@ -15,7 +15,7 @@ const MESSAGE_COLOURS = {
   receipt: "good",
   other: "faint",
 };
-/** The places along an arrow at which its label may be, in order of preference. That of a dropped message is near its end. */
+/** The places along an arrow for its label, in order of preference. A dropped message prefers the last. */
 const LABEL_PLACES = [0.45, 0.35, 0.55, 0.25, 0.65, 0.75];
 /** The height of a label, in multiples of the font size. */
 const LABEL_HEIGHT = 1.3;

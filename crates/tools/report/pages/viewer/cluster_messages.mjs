@@ -7,15 +7,14 @@ import { itemsInRange } from "#viewer/timeline_layout.mjs";
 /** @import { Cluster } from "#viewer/types/cluster.d.ts" */
 /** @import { DiagramMessage, MessageKind } from "#viewer/types/cluster_diagram.d.ts" */
 
-/** @type {Record<MessagePurpose, { kind: MessageKind, layer: Layer, label: string }>} */
+/** @type {Record<MessagePurpose, { kind: MessageKind, layer: Layer, label?: string }>} */
 const PURPOSES = {
   heartbeat: { kind: "heartbeat", layer: "heartbeats", label: "heartbeat" },
   copy: { kind: "copy", layer: "copies", label: "copy" },
   "vote request": { kind: "vote", layer: "votes", label: "elect me" },
   vote: { kind: "vote", layer: "votes", label: "vote" },
   refusal: { kind: "vote", layer: "votes", label: "no" },
-  "pre-vote request": { kind: "other", layer: "votes", label: "pre-vote" },
-  "pre-vote reply": { kind: "other", layer: "votes", label: "" },
+  "pre-vote": { kind: "other", layer: "votes" },
 };
 /** The longest time in ms that a dropped message is shown to travel. Its loss may be recorded seconds later. */
 const MAX_DROPPED_FLIGHT_MS = 10;
@@ -45,7 +44,7 @@ export const arrivalTime = ({ sent, end, delivery }) =>
 
 /**
  * Returns the messages in flight. If one takes less than `flightMs`, its animation starts before it was sent. With
- * `since`, also returns an arrow for the last message that has arrived between each two nodes, or for each client, since then.
+ * `since`, also returns an arrow for the last message since then between each two nodes, and for each client.
  * @param {Cluster} cluster
  * @param {{ flightMs: number, layers: Layer[], since?: number, showsAllMessages?: boolean, hidesRequests?: boolean }} options
  * @returns {DiagramMessage[]}
@@ -89,8 +88,8 @@ export function messagesAt(cluster, { flightMs, layers, since, showsAllMessages,
 }
 
 /**
- * Returns whether the same message would still be delivered, or still be dropped. An older arrow could cross a new partition, or stop
- * at one that has healed.
+ * Returns whether the same message would still be delivered, or still be dropped. An older arrow could cross a new
+ * partition, or stop at one that has healed.
  * @param {Cluster} cluster
  * @param {Message} message
  * @param {DiagramMessage} drawn

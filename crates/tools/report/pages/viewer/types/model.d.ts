@@ -326,8 +326,7 @@ export interface CauseIndex {
   typicalTimeout: number | null;
 }
 
-export type MessagePurpose =
-  "heartbeat" | "copy" | "vote request" | "vote" | "refusal" | "pre-vote request" | "pre-vote reply";
+export type MessagePurpose = "heartbeat" | "copy" | "vote request" | "vote" | "refusal" | "pre-vote";
 
 /** A period in which a node received nothing from a leader. */
 export interface Silence {
