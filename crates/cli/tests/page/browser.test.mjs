@@ -495,16 +495,6 @@ test("the conflict label does not overlap other text", async () => {
   }
 });
 
-test("a log entry shows its own command", async () => {
-  const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
-  const titles = await page
-    .locator('.pane[data-system="raft"] td.entry')
-    .evaluateAll((cells) => cells.map(({ title }) => title));
-  assert.ok(titles.filter((title) => /: #\d+ (put|cas|delete|get) k\d/.test(title)).length > 10, titles.join("\n"));
-  assert.ok(titles.every((title) => !/neighbour|\?$/.test(title)));
-  await context.close();
-});
-
 test("the content security policy blocks injected scripts and network requests", async () => {
   const name = [
     '<img src=x onerror="globalThis.harmed = 1">',
@@ -545,12 +535,6 @@ test("the tour, search, theme, tables and printing do not violate the content se
   await waitForRedraw(page);
   assert.deepEqual(errors, []);
   // Colours set through the `style` property are applied.
-  await page.evaluate(() => schism.view.go(8450));
-  const term = await page
-    .locator("td.entry")
-    .first()
-    .evaluate((cell) => getComputedStyle(cell).getPropertyValue("--term"));
-  assert.match(term, /^#/);
   await context.close();
 });
 

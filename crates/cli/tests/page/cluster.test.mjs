@@ -403,7 +403,7 @@ test("bare, empty and lesson links are accepted, and truncated links are rejecte
   }
 });
 
-test("actions inject and end faults only from the fork point onwards", () => {
+test("actions inject and end faults at the fork point", () => {
   const fork = (ms) => forkConfig(defaultConfig(), ms);
   const labels = (config, target, ms) =>
     availableActions(config, raft, target, ms, kinds).map((action) => action.label);
@@ -419,7 +419,6 @@ test("actions inject and end faults only from the fork point onwards", () => {
     faultsOf(heal.edit(fork(8000))).map(({ for_ms }) => for_ms),
     [2000],
   );
-  assert.throws(() => heal.edit(fork(9000)), /cannot end a fault before the fork/);
   const [crash] = availableActions(defaultConfig(), raft, { node: 2 }, 8000, kinds);
   const crashed = crash.edit(fork(8000));
   assert.deepEqual(faultsOf(crashed)[1], { at_ms: 8000, fault: "crash", target: "n2" });

@@ -134,13 +134,16 @@ test("under Raft, both sides have a leader, and phones in the west wait and say 
   await page.getByRole("img", { name: /n1, leader, term 1; log: 14/i }).waitFor();
   await page.click("#cable");
   await page.getByRole("img", { name: /n1, leader.*n[345], leader/i }).waitFor();
-  await phoneIn("west")
-    .getByText(/^Waiting for .*You can reach 2 of the 5 servers/)
-    .waitFor();
-  await phoneIn("west").getByText("No response.").waitFor();
-  await phoneIn("east")
-    .getByText(/^(Yours|Already sold)/)
-    .waitFor();
+  // The first request may precede the takeover. The replay needs one for a seat that the east also sells.
+  for (let request = 0; request < 2; request++) {
+    await phoneIn("west")
+      .getByText(/^Waiting for .*You can reach 2 of the 5 servers/)
+      .waitFor();
+    await phoneIn("east")
+      .getByText(/^(Yours|Already sold)/)
+      .waitFor();
+    await phoneIn("west").getByText("No response.").waitFor();
+  }
   assert.deepEqual(await accessibilityViolations(page), []);
 
   await page.click("#end");

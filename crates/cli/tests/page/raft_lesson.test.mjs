@@ -23,7 +23,11 @@ const LESSONS = {
 
 /** Opens the Raft view, steps to the end of the run, and returns the text of each step on the way. */
 async function stepToEnd(page) {
-  await page.getByRole("button", { name: "Raft view" }).click();
+  // A slide may show only dual-primary.
+  const button = page.getByRole("button", { name: "Raft view" });
+  while (!(await button.isVisible())) await page.getByRole("button", { name: "Next" }).click();
+
+  await button.click();
   return page.locator(".raft").evaluate((view) => {
     const next = view.querySelector("#raft-step");
     const texts = [];

@@ -22,6 +22,7 @@ let currentView = null;
 
 const cluster = new ClusterView({
   title: "The servers",
+  targets: ["link", "partition"],
   onSelect: ({ node }) =>
     sendAction(node === undefined ? { do: "cable" } : { do: "server", name: currentView.servers[node].name }),
 });

@@ -54,6 +54,18 @@ export const centreOf = ({ x, y, width, height }) => ({ x: x + width / 2, y: y +
 export const boxAround = ({ x, y }, width, height) => ({ x: x - width / 2, y: y - height / 2, width, height });
 
 /**
+ * Returns the box that covers a horizontal or vertical segment.
+ * @param {Point[]} segment
+ * @param {number} thickness
+ */
+export const boxAlong = ([a, b], thickness) =>
+  boxAround(
+    { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 },
+    Math.abs(a.x - b.x) || thickness,
+    Math.abs(a.y - b.y) || thickness,
+  );
+
+/**
  * Returns the box between two x coordinates, in either order.
  * @param {number} a
  * @param {number} b

@@ -1,5 +1,5 @@
 // Paints the messages of a cluster diagram, with their arrows and labels.
-import { boxAround, messagePath, nodesOf, pointOnCurve, startOfCurve } from "#viewer/cluster_layout.mjs";
+import { boxAlong, boxAround, messagePath, nodesOf, pointOnCurve, startOfCurve } from "#viewer/cluster_layout.mjs";
 import { cross, curvePath, heart, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
@@ -38,7 +38,8 @@ export function placeMessages(paint, barriers, occupied) {
   }
 
   const ends = placed.filter(({ message }) => message.hasArrow).map(({ curve }) => boxAround(curve[3], em, em));
-  const taken = [...occupied, ...ends];
+  // A label across the partition would suggest that its message crosses it.
+  const taken = [...occupied, ...ends, ...barriers.map((segment) => boxAlong(segment, 0))];
   const labelled = new Set();
   // The longest arrows have the most space.
   for (const placement of placed.toSorted((a, b) => lengthOf(b.curve) - lengthOf(a.curve))) {
@@ -51,8 +52,7 @@ export function placeMessages(paint, barriers, occupied) {
     const preferred = message.isDropped ? LABEL_PLACES.toSorted((a, b) => b - a) : LABEL_PLACES;
     const places = message.hasArrow ? preferred.filter((place) => place <= message.progress) : [message.progress];
     const boxes = places.map((place) => boxAround(pointOnCurve(curve, place), width, LABEL_HEIGHT * em));
-    // A label across the partition would suggest that its message crosses it.
-    boxes.push(...boxes.map((box) => clearOfNodes(paint, box)).filter((box) => !coversAny(box, barriers)));
+    boxes.push(...boxes.map((box) => clearOfNodes(paint, box)));
     // The arcs of a table are so close together that only a label beside the voter shows whose vote it is.
     if (diagram.logColumns && message.kind === "vote" && message.hasArrow) {
       boxes.unshift(boxAround({ x: curve[0].x - width / 2 - 0.6 * em, y: curve[0].y }, width, LABEL_HEIGHT * em));
@@ -76,15 +76,6 @@ function clearOfNodes({ layout, em }, box) {
   const reach = Math.abs(column.port - layout.middle) - em / 2;
   return { ...box, x: Math.min(Math.max(box.x, layout.middle - reach), layout.middle + reach - box.width) };
 }
-
-/**
- * @param {Box} box
- * @param {Point[][]} segments
- */
-const coversAny = (box, segments) =>
-  segments.some(([a, b]) =>
-    overlaps(box, boxAround({ x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 }, Math.abs(a.x - b.x), Math.abs(a.y - b.y))),
-  );
 
 /** @param {Curve} curve */
 const lengthOf = ([start, , , end]) => Math.hypot(end.x - start.x, end.y - start.y);

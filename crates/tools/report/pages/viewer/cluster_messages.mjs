@@ -4,7 +4,7 @@ import { itemsInRange } from "#viewer/timeline_layout.mjs";
 
 /** @import { Layer } from "#json" */
 /** @import { Message, MessagePurpose, Run } from "#viewer/types/model.d.ts" */
-/** @import { Cluster } from "#viewer/types/cluster.d.ts" */
+/** @import { Cluster, FrameOptions } from "#viewer/types/cluster.d.ts" */
 /** @import { DiagramMessage, MessageKind } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** @type {Record<MessagePurpose, { kind: MessageKind, layer: Layer, label?: string }>} */
@@ -20,6 +20,8 @@ const PURPOSES = {
 const MAX_DROPPED_FLIGHT_MS = 10;
 /** The time in ms for which a heartbeat that has arrived stays as an arrow. An older one would hide a silence. */
 const HEARTBEAT_ARROW_MS = 400;
+/** In a run with more operations, the arrows of requests and responses would hide all others. */
+const MAX_OPERATIONS_WITH_ARROWS = 100;
 
 /**
  * Returns whether a message is shown by default. A sale shows only the requests of the displayed purchases. Of the
@@ -46,7 +48,7 @@ export const arrivalTime = ({ sent, end, delivery }) =>
  * Returns the messages in flight. If one takes less than `flightMs`, its animation starts before it was sent. With
  * `since`, also returns an arrow for the last message since then between each two nodes, and for each client.
  * @param {Cluster} cluster
- * @param {{ flightMs: number, layers: Layer[], since?: number, showsAllMessages?: boolean, hidesRequests?: boolean }} options
+ * @param {FrameOptions & { flightMs: number }} options
  * @returns {DiagramMessage[]}
  */
 export function messagesAt(cluster, { flightMs, layers, since, showsAllMessages, hidesRequests }) {
@@ -76,6 +78,7 @@ export function messagesAt(cluster, { flightMs, layers, since, showsAllMessages,
     } else if (hasArrows) {
       const earliestArrival = drawn.kind === "heartbeat" && !drawn.isDropped ? t - HEARTBEAT_ARROW_MS : since;
       if (arrival <= earliestArrival || drawn.kind === "other" || !isStillPossible(cluster, message, drawn)) continue;
+      if (message.kind.startsWith("request") && run.operations.length > MAX_OPERATIONS_WITH_ARROWS) continue;
 
       const place = arrowPlace(drawn);
       const wouldHide = isMinor(drawn) && arrows.has(place) && !isMinor(arrows.get(place));

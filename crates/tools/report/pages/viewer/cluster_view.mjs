@@ -2,6 +2,7 @@
 // its parts. The page must include `cluster.css`.
 
 import {
+  boxAlong,
   boxAround,
   findLinkAt,
   layoutCluster,
@@ -126,14 +127,10 @@ export class ClusterView {
       target: { link },
       box: boxAround(linkAnchor(layout, link), layout.em, layout.em),
     }));
-    const partitions = network.barriers.map(([from, to]) => ({
+    const partitions = network.barriers.map((segment) => ({
       label: "heal the partition",
       target: { partition: /** @type {const} */ (true) },
-      box: boxAround(
-        { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 },
-        Math.max(PARTITION_BUTTON_SIZE, Math.abs(to.x - from.x)),
-        Math.max(PARTITION_BUTTON_SIZE, Math.abs(to.y - from.y)),
-      ),
+      box: boxAlong(segment, PARTITION_BUTTON_SIZE),
     }));
     const messages = network.messages
       .filter(({ message }) => message.id)
