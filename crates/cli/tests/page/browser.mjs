@@ -8,6 +8,7 @@ import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
+import puppeteer from "puppeteer-core";
 
 /** @typedef {import("playwright-core").BrowserContextOptions & { hash?: string }} VisitOptions */
 
@@ -106,6 +107,15 @@ export function launchBrowser() {
       "--disable-sync",
       "--font-render-hinting=none",
     ],
+  });
+}
+
+/** Launches headless Firefox, with reduced motion. Playwright supports only its own build of it. */
+export function launchFirefox() {
+  return puppeteer.launch({
+    browser: "firefox",
+    executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr",
+    extraPrefsFirefox: { "ui.prefersReducedMotion": 1 },
   });
 }
 

@@ -91,7 +91,7 @@ test("a heartbeat resets the standby's timer, which runs out when it takes over,
   assert.equal(timerAt(dual, 3, (lastHeartbeat.end + takeover.from) / 2), 0.5);
   assert.equal(timerAt(dual, 3, takeover.from), 1);
 
-  const [, restarted] = loadRuns("captions/rolling-restart");
+  const [, restarted] = loadRuns("captions/sale-crashes");
   const handbacks = restarted.tenures.filter(({ node, from }) => node === 1 && from > 0);
   assert.ok(handbacks.length > 0);
   for (const { from } of handbacks) {

@@ -38,10 +38,11 @@ for (const name of ["first-class", ...LESSONS_WITH_SLIDES.map((lesson) => `lesso
   });
 }
 
-test("a slide plays forwards, and stops at its event within nine seconds", () => {
+test("a slide plays forwards, and stops at its event after two to nine seconds", () => {
   for (const slide of slides) {
     const playheadAt = paceSlide(slide);
     assert.equal(playheadAt(9000), null, slide.heading);
+    assert.equal(playheadAt(2000) === null, slide.from === slide.until, slide.heading);
 
     let previous = slide.from;
     for (let elapsedMs = 0; playheadAt(elapsedMs); elapsedMs += 16) {

@@ -2,11 +2,10 @@
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { after, before, test } from "node:test";
-import puppeteer from "puppeteer-core";
 import { describeStep, drawFrame } from "#slides/frame.mjs";
 import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
-import { accessibilityViolations, launchBrowser, openFile, waitUntil } from "./browser.mjs";
+import { accessibilityViolations, launchBrowser, launchFirefox, openFile, waitUntil } from "./browser.mjs";
 import { findMissingReferences } from "./named_parts.mjs";
 import { LESSONS_WITH_SLIDES, pagePath, readPageData } from "./pages.mjs";
 import { findLayoutProblems } from "./slide_layout.mjs";
@@ -65,12 +64,7 @@ for (const lesson of LESSONS_WITH_SLIDES) {
 }
 
 test("Firefox: one key reaches every step, which is announced, fits on a projector and shows what it names", async (t) => {
-  // Playwright supports only its own build of Firefox.
-  const firefox = await puppeteer.launch({
-    browser: "firefox",
-    executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr",
-    extraPrefsFirefox: { "ui.prefersReducedMotion": 1 },
-  });
+  const firefox = await launchFirefox();
   t.after(() => firefox.close());
 
   for (const viewport of PROJECTORS) {

@@ -1,8 +1,7 @@
 // The guided tour of a report in a browser: every stop shows what it names, without scrolling by the user.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import puppeteer from "puppeteer-core";
-import { launchBrowser, openFile, waitUntil } from "./browser.mjs";
+import { launchBrowser, launchFirefox, openFile, waitUntil } from "./browser.mjs";
 import { findMissingReferences } from "./named_parts.mjs";
 import { pagePath } from "./pages.mjs";
 
@@ -66,12 +65,7 @@ for (const name of ["split-brain", "seat-14c", "violation", "chaos"]) {
 }
 
 test("Firefox: every stop of the README's report shows what it names", async (t) => {
-  // Playwright supports only its own build of Firefox.
-  const firefox = await puppeteer.launch({
-    browser: "firefox",
-    executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr",
-    extraPrefsFirefox: { "ui.prefersReducedMotion": 1 },
-  });
+  const firefox = await launchFirefox();
   t.after(() => firefox.close());
 
   const page = await firefox.newPage();

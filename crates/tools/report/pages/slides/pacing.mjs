@@ -8,7 +8,8 @@ import { stepTimes } from "#viewer/playback_speed.mjs";
 const SLOWDOWN = 35;
 /** The longest real time between two events. */
 const MAX_INTERVAL_MS = 900;
-/** The longest real time for which a slide plays. */
+/** The shortest and the longest real time for which a slide plays. */
+const MIN_SLIDE_MS = 2500;
 const MAX_SLIDE_MS = 8000;
 
 /**
@@ -26,7 +27,7 @@ export function paceSlide({ panels, picture, from, until }) {
     return { start, end, realMs: Math.min((end - start) * SLOWDOWN, MAX_INTERVAL_MS) };
   });
   const totalMs = intervals.reduce((sum, { realMs }) => sum + realMs, 0);
-  const speedup = Math.max(1, totalMs / MAX_SLIDE_MS);
+  const speedup = totalMs / Math.min(MAX_SLIDE_MS, Math.max(MIN_SLIDE_MS, totalMs));
 
   return (elapsedMs) => {
     let remainingMs = elapsedMs * speedup;

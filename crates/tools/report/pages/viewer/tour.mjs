@@ -51,7 +51,7 @@ const CONSEQUENCES = [
   },
   {
     title: "Two leaders",
-    text: "Two leaders alone are not yet split-brain. What matters is whether both acknowledge writes.",
+    text: "Two leaders alone are not split-brain. What matters is whether both acknowledge writes.",
     findTimes: ({ overlaps }, faultAt) => firstAfter(faultAt, overlaps),
     kinds: ["concurrent_leaders"],
     layers: ["terms"],
