@@ -82,6 +82,6 @@ function findAnswer(runs) {
 /** @param {Run} run */
 function describeActions({ scene }) {
   const verb = matchMedia("(pointer: coarse)").matches ? "Tap" : "Click";
-  const targets = scene.featured ? "a server, a link, the partition or a customer" : "a server, a link or a partition";
-  return `${verb} ${targets} to intervene.`;
+  const targets = scene.featured ? "a server, link, partition or customer" : "a server, link or partition";
+  return `${verb} ${targets}.`;
 }
