@@ -174,7 +174,7 @@ for (const engine of ["native", "wasm"]) {
     t.after(() => context.close());
     assert.match(await page.innerText("#first > nav"), /^schism/);
     assert.deepEqual(await page.locator(".vote b").allTextContents(), ["A", "B", "C", "D"]);
-    assert.match(await page.innerText(".invitation"), /^Click a server, a link, the partition or a customer/);
+    assert.match(await page.innerText(".invitation"), /^Click a server, link, partition or customer/);
 
     await page.getByRole("link", { name: "The first class" }).click({ timeout: 120_000 });
 
