@@ -12,6 +12,7 @@ import { clusterAt, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { LIGHT_THEME } from "#viewer/theme.mjs";
+import { buildTour } from "#viewer/tour.mjs";
 import { pagesDir, readPageData } from "./pages.mjs";
 
 function loadRuns(name) {
@@ -157,4 +158,19 @@ test("a frame has only the chosen layers, and dims what is not in focus", () => 
     ["n5"],
   );
   assert.ok(nodes.every(({ log, timer, badge }) => log.length === 0 && timer === null && badge === null));
+});
+
+test("a system that votes but reports no log has an election, and not a takeover", () => {
+  const page = readPageData("split-brain");
+  const [raw] = page.systems;
+  for (const kind of raw.events.kinds.filter(({ name }) => name === "append")) kind.name = "unreported";
+  raw.events.tables.unreported = raw.events.tables.append;
+  delete raw.events.tables.append;
+  const run = withSceneIndexes(buildRun(page, raw, 0));
+  assert.equal(run.isRaft, false);
+
+  const stops = buildTour([run]);
+  assert.ok(!stops.some(({ title }) => title === "A takeover"));
+  const { t } = stops.find(({ title }) => title === "An election");
+  assert.ok(nodesOf(frameAt(run, t, { speed: 0 }).diagram).some(({ badge }) => badge?.text === "3 of 5 votes ✓"));
 });

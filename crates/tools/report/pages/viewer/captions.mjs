@@ -145,7 +145,7 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
 
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
-  if (isNew && run.isRaft) return { kind: "elected", node, term };
+  if (isNew && run.hasElections) return { kind: "elected", node, term };
 
   const { standby } = run.scene;
   const site = run.sites[run.siteOfHost.get(node)];

@@ -129,12 +129,14 @@ function findCopies(run) {
  * @param {(node: number, t: number) => RoleSpan | undefined} roleAt
  * @returns {Silence[]}
  */
-function findSilences({ messages, roles, downtimes, isRaft, heartbeatMs }, node, roleAt) {
+function findSilences({ messages, roles, downtimes, hasElections, heartbeatMs }, node, roleAt) {
   const ownRoles = roles.filter((span) => span.node === node);
   const restarts = downtimes.filter((span) => span.node === node && span.kind === "down").map(({ until }) => until);
   // A timer also starts again when its node votes in a new term, or steps down.
   const resets = [...restarts, ...ownRoles.filter(({ role }) => role === "follower").map(({ from }) => from)];
-  const expiries = ownRoles.filter(({ role }) => role === (isRaft ? "candidate" : "leader")).map(({ from }) => from);
+  const expiries = ownRoles
+    .filter(({ role }) => role === (hasElections ? "candidate" : "leader"))
+    .map(({ from }) => from);
 
   for (const { kind, from, to, sent, end, delivery } of messages) {
     // With pre-vote, a node asks for votes before it becomes a candidate.
@@ -142,7 +144,7 @@ function findSilences({ messages, roles, downtimes, isRaft, heartbeatMs }, node,
     if (to !== node || delivery !== "delivered" || !LEADER_KINDS.has(kind)) continue;
 
     const sender = roleAt(from, sent);
-    const isStale = isRaft && sender?.term < roleAt(node, end)?.term;
+    const isStale = hasElections && sender?.term < roleAt(node, end)?.term;
     if (sender?.role === "leader" && !isStale) resets.push(end);
   }
 
@@ -151,7 +153,7 @@ function findSilences({ messages, roles, downtimes, isRaft, heartbeatMs }, node,
   for (const t of Float64Array.from(expiries).sort()) {
     const silence = silences.findLast(({ from }) => from < t);
     // A leader that is still heard can also hand its role over.
-    const isHandover = !isRaft && t - silence?.from < 2 * heartbeatMs;
+    const isHandover = !hasElections && t - silence?.from < 2 * heartbeatMs;
     if (silence && !isHandover) silence.expiredAt ??= t;
   }
   return silences;

@@ -92,11 +92,11 @@ function diagramNode(scene, node, { layers, since, fadeMs }) {
   const showsTakeover = isLeader && status.since >= Math.min(since, t - RECENT_TAKEOVER_MS);
 
   // Without elections, only some nodes are next in line to take over.
-  const canTimeOut = run.isRaft || isStandby(run, node) || showsTakeover;
+  const canTimeOut = run.hasElections || isStandby(run, node) || showsTakeover;
   const hasTimer = layers.includes("timers") && canTimeOut && !status.stop && (!isLeader || showsTakeover);
   const timer = hasTimer ? timerAt(run, node, t) : null;
 
-  const showsVotes = layers.includes("votes") && (role === "candidate" || (showsTakeover && run.isRaft));
+  const showsVotes = layers.includes("votes") && (role === "candidate" || (showsTakeover && run.hasElections));
   const showsCopies = (layers.includes("logs") || layers.includes("copies")) && role === "leader" && run.isRaft;
   const votes = showsVotes ? votesBadge(scene, status) : null;
   const copies = showsCopies ? copiesBadge(scene, node) : null;
@@ -215,7 +215,7 @@ function diagramEntries(scene, log) {
     if (run.isRaft) return log.map(({ index, term, state }) => ({ index, term, state }));
     return log
       .slice(-RECENT_WRITES)
-      .map(({ operation, state }) => ({ text: operation.request ?? formatReceipt(operation), state, isMuted: true }));
+      .map(({ operation, state }) => ({ text: formatReceipt(operation), state, isMuted: true }));
   }
 
   const entries = log.map((entry) => {

@@ -52,8 +52,8 @@ export function formatResult(run, { request, response, status, result, found, by
  * Formats an acknowledged write as the text of a receipt.
  * @param {Operation} operation
  */
-export const formatReceipt = ({ op, seat, value }) =>
-  op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`;
+export const formatReceipt = ({ op, seat, value, request }) =>
+  request ?? (op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`);
 
 /**
  * Formats the value that a read or a cas found, for example `k4 is 508`.

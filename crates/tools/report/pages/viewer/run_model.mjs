@@ -330,7 +330,8 @@ function buildNodeTimelines({ events, nodes, end }) {
   // Systems with a term-based log are described in Raft's terms. For other systems, the leader that a node follows is
   // unknown.
   const isRaft = events.names.includes("append");
-  return { roles, beliefs: isRaft ? beliefs : [], downtimes, commits, scopes, isRaft };
+  const hasElections = isRaft || events.names.includes("vote");
+  return { roles, beliefs: isRaft ? beliefs : [], downtimes, commits, scopes, isRaft, hasElections };
 }
 
 /**

@@ -33,7 +33,7 @@ const CONSEQUENCES = [
   {
     title: "A takeover",
     text: "A node cannot tell why a leader has become silent. After a timeout, it takes over.",
-    findTimes: (run, faultAt) => (run.isRaft ? [] : firstAfter(faultAt, leaderChanges(run))),
+    findTimes: (run, faultAt) => (run.hasElections ? [] : firstAfter(faultAt, leaderChanges(run))),
     kinds: ["new_leader", "local_takeover", "leaders"],
     layers: ["timers"],
     focus: "sides",
@@ -42,7 +42,7 @@ const CONSEQUENCES = [
   {
     title: "An election",
     text: "In Raft, a node whose timer runs out cannot simply take over. It needs the votes of a majority.",
-    findTimes: (run, faultAt) => (run.isRaft ? firstAfter(faultAt, leaderChanges(run)) : []),
+    findTimes: (run, faultAt) => (run.hasElections ? firstAfter(faultAt, leaderChanges(run)) : []),
     kinds: ["elected"],
     layers: ["timers", "votes", "terms"],
     focus: "sides",

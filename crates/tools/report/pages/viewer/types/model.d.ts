@@ -41,6 +41,8 @@ export interface Run {
   nextOfClient: Map<number, Operation>;
 
   isRaft: boolean;
+  /** Also true for a program that elects leaders, but has no log. */
+  hasElections: boolean;
   leaderLabel: string;
   scopes: string[];
   roles: RoleSpan[];
