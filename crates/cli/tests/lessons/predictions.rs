@@ -50,10 +50,15 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
 
 /// Asserts that each request's spans cover its latency exactly, without gaps.
 fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison) {
+    // The picture of a cluster is drawn from its events.
+    if file.lesson.network.is_none() {
+        return;
+    }
+
     for run in &comparison.runs {
         let name = &file.name;
         let variant = run.setup.variant;
-        let timelines = &run.results.timelines;
+        let timelines = &run.results.traces.requests;
         assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
 
         for timeline in timelines {

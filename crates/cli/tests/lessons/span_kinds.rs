@@ -1,13 +1,14 @@
 //! Tests that the span kinds agree with what the lessons measure independently.
 
 use crate::runs::run_lesson;
+use schism_lesson_models::traced_request::TracedRequest;
 use schism_lessons::lessons::{VariantRun, compare_variants, find_lesson};
-use schism_report::request_spans::{RequestTimeline, SpanKind};
+use schism_report::request_spans::SpanKind;
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
 /// Returns the mean time per request in spans of `kind`.
-fn mean_ms(timelines: &[RequestTimeline], kind: SpanKind) -> f64 {
+fn mean_ms(timelines: &[TracedRequest], kind: SpanKind) -> f64 {
     let matching = timelines
         .iter()
         .flat_map(|timeline| &timeline.spans)
@@ -28,7 +29,7 @@ fn measured(run: &VariantRun, claim: &str) -> f64 {
 #[test]
 fn distance_and_queueing_match_the_delays_per_page() {
     for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
-        let timelines = &run.results.timelines;
+        let timelines = &run.results.traces.requests;
         let distance = mean_ms(timelines, SpanKind::Distance);
         let queue = mean_ms(timelines, SpanKind::Queueing);
         let expected_distance = measured(&run, "propagation delay per page");
@@ -49,7 +50,7 @@ fn distance_and_queueing_match_the_delays_per_page() {
 fn processing_is_separate_from_distance() {
     let head_of_line = find_lesson("head-of-line").unwrap();
     for run in run_lesson(&head_of_line, 7).runs {
-        let page = &run.results.timelines[..50];
+        let page = &run.results.traces.requests[..50];
         let processing = mean_ms(page, SpanKind::Processing);
         let distance = mean_ms(page, SpanKind::Distance);
 
@@ -62,35 +63,20 @@ fn processing_is_separate_from_distance() {
     }
 }
 
-/// In these variants, requests wait for a long time. None of that may be attributed to distance, so each span of
-/// that kind must stay within a few network latencies.
+/// Phones wait for a long time. None of that may be attributed to distance, so each span of that kind must stay within
+/// a few network latencies.
 #[test]
 fn queueing_and_waiting_for_lost_responses_are_not_distance() {
-    let seed = 7;
-    let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
-    for (name, changes, variant, max_distance_ms) in [
-        (
-            "consistency-or-availability",
-            toml::Table::new(),
-            "dual-primary",
-            4 * 10,
-        ),
-        ("million-connections", overrides, "one-address", 4 * 20),
-    ] {
-        let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
-        let run = compare_variants(&*model, model.variant(variant), seed)
-            .unwrap()
-            .runs
-            .remove(0);
+    let changes = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
+    let lesson = find_lesson("million-connections").unwrap();
+    let model = lesson.model.with_parameters(&changes).unwrap();
+    let comparison = compare_variants(&*model, model.variant("one-address"), 7).unwrap();
 
-        let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
-        let distances = spans.filter(|span| span.kind == SpanKind::Distance);
-        let longest = distances.max_by_key(|span| span.until - span.from).unwrap();
-        assert!(
-            longest.until - longest.from <= Duration::from_millis(max_distance_ms),
-            "{name}: {longest:?}"
-        );
-    }
+    let requests = &comparison.runs[0].results.traces.requests;
+    let spans = requests.iter().flat_map(|request| &request.spans);
+    let distances = spans.filter(|span| span.kind == SpanKind::Distance);
+    let longest = distances.max_by_key(|span| span.until - span.from).unwrap();
+    assert!(longest.until - longest.from <= Duration::from_millis(80), "{longest:?}");
 }
 
 #[test]
@@ -99,10 +85,11 @@ fn request_that_timed_out_is_not_served() {
     let comparison = compare_variants(&*one_region.model, one_region.model.variant("ipv6-first"), 7).unwrap();
     let timelines = comparison.runs[0]
         .results
-        .timelines
+        .traces
+        .requests
         .iter()
         .filter(|timeline| timeline.at > ScenarioTime::from_secs(5));
-    let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
+    let (served, unserved): (Vec<&TracedRequest>, Vec<&TracedRequest>) =
         timelines.partition(|timeline| timeline.served == Some(true));
 
     let percent_unserved = 100.0 * unserved.len() as f64 / (served.len() + unserved.len()) as f64;
@@ -123,10 +110,11 @@ fn requests_queue_only_during_the_retry_storm() {
         .find(|run| run.setup.variant == "immediate")
         .unwrap()
         .results
-        .timelines;
+        .traces
+        .requests;
 
     // The stall that starts the storm is at 12 s, so the first 10 s are undisturbed.
-    let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
+    let (before, after): (Vec<TracedRequest>, Vec<TracedRequest>) = storm
         .iter()
         .filter(|timeline| timeline.ended.is_some())
         .cloned()

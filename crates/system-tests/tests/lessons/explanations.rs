@@ -34,7 +34,7 @@ fn fake_runs(file: &LessonFile, measure: fn(&Prediction) -> f64) -> VariantCompa
         let results = VariantResults {
             measured,
             evidence: Vec::new(),
-            timelines: Vec::new(),
+            traces: Default::default(),
             trace_digest: digest,
             simulated_s: 0.0,
         };

@@ -3,7 +3,7 @@
 use schism_lesson_models::text_template::UNAVAILABLE;
 use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 use schism_lessons::lessons::lesson_slides::LessonPresentation;
-use schism_lessons::lessons::{LessonFile, builtin_lessons, find_lesson};
+use schism_lessons::lessons::{LessonFile, builtin_lessons, compare_variants, find_lesson};
 use schism_report::slides::DeckError;
 
 const SEED: u64 = 7;
@@ -14,12 +14,16 @@ fn present_with(file: &LessonFile, parameters: toml::Table) -> LessonPresentatio
         // The comment sign disables the previous value.
         source = source.replacen(&format!("\n{name} = "), &format!("\n{name} = {value} #"), 1);
     }
-    LessonFile::parse("own.toml", &source).unwrap().present(SEED).unwrap()
+    present(&LessonFile::parse("own.toml", &source).unwrap(), SEED).unwrap()
+}
+
+fn present(file: &LessonFile, seed: u64) -> Result<LessonPresentation, DeckError> {
+    file.present(&compare_variants(&*file.model, file.model.variants(), seed)?)
 }
 
 /// Asserts that the file's own conditions, rather than the runs, have ruled out the slides that are missing.
-fn assert_not_contradicted(LessonPresentation { presentation, notices }: LessonPresentation) {
-    for notice in notices {
+fn assert_not_contradicted(presentation: LessonPresentation) {
+    for notice in presentation.notices {
         assert!(
             notice.contains("with these parameters"),
             "{}: {notice}",
@@ -27,20 +31,20 @@ fn assert_not_contradicted(LessonPresentation { presentation, notices }: LessonP
         );
     }
     for slide in presentation.slides {
-        assert!(!slide.text.contains(UNAVAILABLE), "{slide:?}");
+        assert!(!slide.slide.text.contains(UNAVAILABLE), "{slide:?}");
     }
 }
 
 fn present_edited(from: &str, to: &str) -> Result<LessonPresentation, DeckError> {
     let source = find_builtin_lesson("raft-intro").unwrap().text.replacen(from, to, 1);
-    LessonFile::parse("own.toml", &source)?.present(SEED)
+    present(&LessonFile::parse("own.toml", &source)?, SEED)
 }
 
 #[test]
 fn builtin_slides_hold_with_default_and_perturbed_parameters() {
     for file in builtin_lessons() {
         for seed in [1, 2, SEED] {
-            let notices = file.present(seed).unwrap().notices;
+            let notices = present(&file, seed).unwrap().notices;
             assert!(notices.is_empty(), "{}, seed {seed}: {notices:?}", file.name);
         }
         assert_not_contradicted(present_with(&file, file.perturbed.parameters()));
@@ -68,13 +72,13 @@ fn builtin_slides_follow_other_parameters() {
 
 #[test]
 fn contradicted_slide_is_left_out_with_a_notice() {
-    let LessonPresentation { presentation, notices } = present_edited("nodes\" = 3", "nodes\" = 4").unwrap();
+    let LessonPresentation { slides, notices, .. } = present_edited("nodes\" = 3", "nodes\" = 4").unwrap();
 
     assert!(
         notices[0].contains("slide 1 is left out: the run contradicts it"),
         "{notices:?}"
     );
-    assert!(presentation.slides[0].heading.starts_with("One node, the leader"));
+    assert!(slides[0].slide.heading.starts_with("One node, the leader"));
 }
 
 #[test]

@@ -605,7 +605,7 @@ impl Sim {
 
     /// Connects, sends a request, and closes the connection in the variant's way.
     async fn request_on_new_connection(&self, host: &Host, tcp: &TcpHandle) -> Result<(), TcpError> {
-        let handshake = CallGuard::begin(host, None, "SYN sent: connecting to the api", self.params.round_trip());
+        let handshake = CallGuard::round_trip(host, API, "SYN sent: connecting to the api", self.params.round_trip());
         let stream = tcp.connect(host_id(host, API), PORT).await?;
         handshake.complete();
 
@@ -624,9 +624,10 @@ impl Sim {
     }
 
     async fn send_request(&self, host: &Host, stream: &TcpStream) -> Result<(), TcpError> {
-        let call_key = Some(CallKey::Port(host.id(), stream.client_port()));
-        let call = CallGuard::begin(
+        let call_key = CallKey::Port(host.id(), stream.client_port());
+        let call = CallGuard::request(
             host,
+            API,
             call_key,
             "established: request to the api",
             self.params.round_trip() / 2,

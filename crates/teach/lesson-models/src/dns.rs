@@ -88,10 +88,11 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
     let socket = host.bind_datagram_socket(None).ok()?;
     let id = host.with_rng(|rng| rng.random());
 
-    let label = format!("DNS query to {}", host.sim_state().host_name(server));
+    let server_name = host.sim_state().host_name(server);
+    let label = format!("DNS query to {server_name}");
     let one_way = host.sim_state().network().one_way_latency(host.id(), server);
     let call_key = CallKey::Port(host.id(), socket.port());
-    let call = CallGuard::begin(host, Some(call_key), &label, one_way);
+    let call = CallGuard::request(host, server_name, call_key, &label, one_way);
 
     socket.send(&encode_query(id, name), (server, PORT));
     let matching_response = async {

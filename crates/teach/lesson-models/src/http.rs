@@ -130,7 +130,7 @@ impl HttpConnection {
             Some(to) => sim_state.network().round_trip_latency(host.id(), to),
             None => Duration::ZERO,
         };
-        let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip);
+        let call = CallGuard::round_trip(host, server, &format!("connecting to {server}"), round_trip);
         let stream = host.connect(server, PORT).await?;
         call.complete();
 
@@ -170,9 +170,10 @@ impl HttpConnection {
 
         let sim_state = self.host.sim_state();
         let one_way = sim_state.network().one_way_latency(self.host.id(), self.server);
-        let label = format!("request to {}", sim_state.host_name(self.server));
+        let server = sim_state.host_name(self.server);
+        let label = format!("request to {server}");
         let call_key = CallKey::Stream(self.connection_id);
-        let call = CallGuard::begin(&self.host, Some(call_key), &label, one_way);
+        let call = CallGuard::request(&self.host, server, call_key, &label, one_way);
 
         let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status();

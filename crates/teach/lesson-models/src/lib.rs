@@ -12,7 +12,7 @@
 //! * [`predictions`]: predictions paired with measurements.
 //! * [`evidence_tables`]: the tables that an on-call engineer would see.
 //! * [`network_diagram`]: the sites and nodes that a question refers to.
-//! * `request_tracing`: the timeline of each request.
+//! * `request_tracing`, [`traced_request`]: where each request spends its time.
 //! * [`simulation_helpers`]: servers and clients in the simulator.
 //! * `http`, `dns`, [`tls`], [`quic`]: protocols, built on hyper, hickory, rustls and quinn.
 //! * [`page_load`]: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
@@ -40,6 +40,7 @@ mod tcp;
 mod tcp_log_tables;
 pub mod text_template;
 pub mod tls;
+pub mod traced_request;
 pub mod validation_error;
 
 pub mod central_or_peer;

@@ -20,6 +20,7 @@ use crate::predictions::Tolerance::{self, Absolute, Relative};
 use crate::predictions::{Measurement, Predictions};
 use crate::request_tracing::{self, CallGuard, CallKey, TraceContext};
 use crate::simulation_helpers::{Period, count_in, host_id, random_delay, sleep_until, span_from_secs, time_from_secs};
+use crate::traced_request::Route;
 use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
 use schism_sim::host::{Host, SimStateAccess};
@@ -356,20 +357,22 @@ async fn connect_to_gateway(host: &Host) -> io::Result<Stream> {
         .network()
         .one_way_latency(host.id(), host_id(host, "gateway"));
 
-    let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way);
+    let connect_call = CallGuard::round_trip(host, "gateway", "connecting to the gateway", 2 * one_way);
     let connected = host.connect("gateway", PORT).await;
     // A refusal also counts as a response.
     connect_call.complete();
     let mut stream = connected?;
 
-    let hello_call = CallGuard::begin(
+    let hello_call = CallGuard::request(
         host,
-        Some(CallKey::Stream(stream.connection_id())),
+        "gateway",
+        CallKey::Stream(stream.connection_id()),
         "request to the gateway",
         one_way,
     );
     if let Some(context) = request_tracing::current_context() {
-        context.begin_span(
+        context.begin_span_on(
+            Route::At("gateway".into()),
             host.scenario_time() + one_way,
             SpanKind::Queueing,
             "waits in the gateway's accept queue",

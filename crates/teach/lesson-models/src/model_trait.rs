@@ -6,9 +6,9 @@ use crate::network_diagram::NetworkDiagram;
 use crate::predictions::{Measurement, Prediction, Predictions};
 use crate::raft_script::RaftScript;
 use crate::text_template::TextValues;
+use crate::traced_request::RunTraces;
 use crate::validation_error::ValidationError;
 use schism_faults::schedule::Fault;
-use schism_report::request_spans::RequestTimeline;
 use schism_report::slides::truncate_run;
 use schism_run::{CompletedRun, RunError};
 use schism_scenario::{ScenarioError, TomlDocument};
@@ -55,8 +55,8 @@ pub struct VariantResults {
     pub measured: Vec<Measurement>,
     /// The tables that an on-call engineer would have seen.
     pub evidence: Vec<EvidenceTable>,
-    /// The timeline of each request.
-    pub timelines: Vec<RequestTimeline>,
+    /// The requests and their spans. Empty for a cluster, whose picture is drawn from its events.
+    pub traces: RunTraces,
     /// The digest of the trace.
     pub trace_digest: Digest,
     /// The duration of the run, in simulated seconds.

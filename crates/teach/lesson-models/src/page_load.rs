@@ -142,7 +142,13 @@ impl PageLoad {
         let one_way = host.sim_state().network().one_way_latency(host.id(), self.server);
         let key = CallKey::Path(self.server, path.to_owned());
 
-        let call = CallGuard::begin(host, Some(key), "request to the server", one_way);
+        let call = CallGuard::request(
+            host,
+            host.sim_state().host_name(self.server),
+            key,
+            "request to the server",
+            one_way,
+        );
         let length = connection.get(path).await?;
         call.complete();
         Ok(length)

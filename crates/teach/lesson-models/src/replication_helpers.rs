@@ -6,11 +6,10 @@ use crate::model_trait::{DerivedValue, VariantResults};
 use crate::predictions::Measurement;
 use crate::simulation_helpers::{Period, time_from_secs, timed_fault};
 use crate::text_template::format_number;
+use crate::traced_request::RunTraces;
 use schism_checks::history::{Operation, OperationStatus};
 use schism_faults::kinds::Partition;
 use schism_faults::schedule::{Fault, Target};
-use schism_report::operation_spans;
-use schism_report::request_spans::RequestTimeline;
 use schism_run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
 use schism_scenario::{RunSettings, RunSpec, Scenario, find_built_in};
 use schism_trace::kv::Op;
@@ -91,23 +90,10 @@ pub(crate) fn run_checked(
     Ok(VariantResults {
         measured: measure(&run),
         evidence: vec![evidence(&run)],
-        timelines: request_spans(&run),
+        traces: RunTraces::default(),
         trace_digest: outcome.digest,
         simulated_s: outcome.simulated_s,
     })
-}
-
-/// Returns the spans of the scripted operations, ordered by planned start time.
-pub(crate) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
-    let scripted: BTreeSet<_> = run.plan.load.script.iter().map(|op| op.id).collect();
-    let mut operations: Vec<&Operation> = run
-        .history
-        .operations
-        .iter()
-        .filter(|operation| scripted.contains(&operation.id))
-        .collect();
-    operations.sort_by_key(|operation| (operation.planned, operation.id));
-    operation_spans::operation_timelines(run, operations).collect()
 }
 
 /// A selection of offered operations by site, period and kind.

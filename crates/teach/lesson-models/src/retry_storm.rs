@@ -16,7 +16,7 @@ use crate::model_trait::{
 };
 use crate::predictions::Tolerance::Absolute;
 use crate::predictions::{Measurement, Predictions};
-use crate::request_tracing::{self, TraceContext};
+use crate::request_tracing::{self, ResourceGuard, TraceContext};
 use crate::simulation_helpers::{Period, paced_arrivals, sleep_until, span_from_secs, time_from_secs, workload_rng};
 use hyper::StatusCode;
 use schism_report::request_spans::SpanKind;
@@ -43,6 +43,8 @@ const DEADLINE: &str = "deadline-aware";
 const BEFORE: &str = "served in time before the stall";
 const BACKLOG: &str = "backlog when the stall ends";
 const AFTER: &str = "served in time long after the stall";
+
+const QUEUE_LABEL: &str = "waits in the server's queue";
 
 /// The lifetime of a deposit in the retry budget.
 const BUDGET_WINDOW: Duration = Duration::from_secs(10);
@@ -230,6 +232,8 @@ struct QueuedAttempt {
     deadline: ScenarioTime,
     /// The trace context of the request.
     context: Option<TraceContext>,
+    /// Keeps the attempt in the picture after its client has timed out.
+    place_in_queue: Option<ResourceGuard>,
     done: oneshot::Sender<()>,
 }
 
@@ -283,6 +287,7 @@ impl Policy<u32, (), AttemptFailed> for RetryPolicy {
         }
 
         *attempt += 1;
+        request_tracing::begin_retry();
         match &mut self.backoff {
             Some(backoff) => Some(Box::pin(backoff.next_backoff())),
             None => Some(Box::pin(std::future::ready(()))),
@@ -312,11 +317,14 @@ impl Sim {
 
             let (done, served) = oneshot::channel();
             self.record_queue_change(host, 1);
-            request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
+            let context = request_tracing::current_context();
+            request_tracing::begin_span(host, SpanKind::Queueing, QUEUE_LABEL);
             // The receiver lives as long as the process.
             let _ = queue.send(QueuedAttempt {
                 deadline: ScenarioTime::from_nanos(deadline_nanos),
-                context: request_tracing::current_context(),
+                context,
+                place_in_queue: context
+                    .map(|context| context.continue_if_abandoned(host, SpanKind::Queueing, QUEUE_LABEL)),
                 done,
             });
 
@@ -361,8 +369,9 @@ impl Sim {
 
             let start = host.scenario_time().max(free_at);
             free_at = start + service_time;
+            drop(job.place_in_queue);
             if let Some(context) = job.context {
-                context.begin_span(start, SpanKind::Processing, "server processing");
+                context.schedule_work(start..free_at, SpanKind::Processing, "server processing");
             }
             sleep_until(&host, free_at).await;
 

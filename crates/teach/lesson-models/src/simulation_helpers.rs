@@ -146,7 +146,7 @@ impl SimulationBuilder {
             trace_digest: digest::compute(&output.trace.events),
             simulated_s: output.ended.as_secs_f64(),
             // The sender and the receiver each round to a tick.
-            timelines: request_tracing::finish_tracing(2 * tick),
+            traces: request_tracing::finish_tracing(output.ended, 2 * tick),
         })
     }
 }

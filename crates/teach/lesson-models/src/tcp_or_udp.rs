@@ -17,9 +17,10 @@ use crate::simulation_helpers::{
     host_id, packet_loss, sleep_until, span_from_millis, span_from_secs, time_from_secs, workload_rng,
 };
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
+use crate::traced_request::{Route, RunTraces, TracedRequest, TracedSpan};
 use rand::RngExt;
 use schism_faults::schedule::Fault;
-use schism_report::request_spans::{RequestSpan, RequestTimeline, SpanKind};
+use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
@@ -69,7 +70,7 @@ pub struct TcpOrUdp {
 
 /// Consecutive spans, each of which starts where the previous one ended.
 struct SpanSequence {
-    spans: Vec<RequestSpan>,
+    spans: Vec<TracedSpan>,
     end: ScenarioTime,
 }
 
@@ -84,9 +85,15 @@ impl SpanSequence {
     /// Appends a span that ends at `until`, unless it would be empty.
     fn extend_to(&mut self, until: ScenarioTime, kind: SpanKind, label: &str) {
         if until > self.end {
-            self.spans.push(RequestSpan {
+            self.spans.push(TracedSpan {
                 kind,
                 label: label.into(),
+                route: if kind == SpanKind::Idle {
+                    Route::At(VIEWER.into())
+                } else {
+                    Route::OneWay(CAMERA.into(), VIEWER.into())
+                },
+                is_retry: false,
                 from: self.end,
                 until,
             });
@@ -98,7 +105,7 @@ impl SpanSequence {
 impl TcpOrUdp {
     /// Builds the timeline of a frame. It shows how long the frame was in flight, blocked by a lost packet, and waiting
     /// in the playout buffer.
-    fn timeline(&self, frame: &Frame) -> RequestTimeline {
+    fn timeline(&self, frame: &Frame) -> TracedRequest {
         let one_way = Duration::from_millis(self.latency_ms);
         let tick = Duration::from_millis(self.tick_ms);
 
@@ -120,10 +127,16 @@ impl TcpOrUdp {
         }
 
         let ended = frame.shown.or(frame.received);
-        RequestTimeline::new(frame.captured, ended, frame.shown.is_some(), sequence.spans)
+        TracedRequest {
+            class: "".into(),
+            at: frame.captured,
+            ended,
+            served: Some(frame.shown.is_some()),
+            spans: sequence.spans,
+        }
     }
 
-    fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
+    fn timelines(&self, log: &RunLog) -> Vec<TracedRequest> {
         let mut timelines: Vec<_> = log.captured_frames().map(|frame| self.timeline(frame)).collect();
         timelines.sort_by_key(|timeline| timeline.at);
         timelines
@@ -354,7 +367,10 @@ impl LessonModel for TcpOrUdp {
             .host(CAMERA, Sim::camera)
             .run(Sim::measure, Sim::evidence)?;
         Ok(VariantResults {
-            timelines: self.timelines(&sim.log()),
+            traces: RunTraces {
+                requests: self.timelines(&sim.log()),
+                resources: Vec::new(),
+            },
             ..observed
         })
     }

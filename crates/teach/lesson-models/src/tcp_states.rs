@@ -656,7 +656,7 @@ impl Sim {
 
     async fn handshake(&self, host: &Host, stream: &TcpStream, server: &str) -> Outcome {
         let label = format!("SYN sent: connecting to {server}");
-        let call = CallGuard::begin(host, None, &label, self.params.round_trip());
+        let call = CallGuard::round_trip(host, server, &label, self.params.round_trip());
         let outcome = match self.wait(stream.established()).await {
             Ok(()) => Outcome::Connected,
             Err(failure) => failure,
@@ -703,9 +703,9 @@ impl Sim {
     }
 
     async fn send_request(&self, host: &Host, stream: &TcpStream, request: &[u8]) -> Outcome {
-        let call = CallGuard::begin(
+        let call = CallGuard::round_trip(
             host,
-            None,
+            HEALTHY_HOST,
             "established: request and response",
             self.params.round_trip(),
         );

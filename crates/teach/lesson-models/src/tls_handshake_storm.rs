@@ -423,7 +423,7 @@ impl Sim {
     async fn handshake(&self, host: &Host, client: &Client) -> io::Result<TlsStream<TappedStream<Stream>>> {
         let target = terminator_name(client.picker.next());
         let round_trip = 2 * Duration::from_millis(self.params.latency_ms);
-        let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip);
+        let handshake = CallGuard::round_trip(host, &target, &format!("TCP handshake with {target}"), round_trip);
         let stream = TappedStream::new(host.connect(&target, PORT).await?);
         handshake.complete();
 
@@ -449,6 +449,7 @@ impl Sim {
             let timeout = Duration::from_secs_f64(self.params.timeout_s);
             let result = with_timeout(timeout, self.handshake(host, client)).await;
             let Some(Ok(stream)) = result else {
+                request_tracing::begin_retry();
                 request_tracing::begin_span(host, SpanKind::Idle, "timed out, retrying");
                 self.log().attempts.push(attempt);
                 continue;

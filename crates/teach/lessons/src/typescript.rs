@@ -1,11 +1,12 @@
 //! The types of this crate that our pages exchange as JSON.
 
-use crate::lessons::lesson_slides::LessonPresentation;
+use crate::lessons::lesson_slides::CheckedLessonSlide;
+use crate::lessons::network_run::NetworkRunData;
 use crate::playground::ClassroomRequest;
 use crate::playground::case_study_api::CaseResponse;
 use crate::playground::lesson_api::{AnswerResponse, LessonList, LessonRequest, LessonResponse};
 use crate::report::lesson_view::LessonRunsView;
-use schism_report::slides::Presentation;
+use schism_report::slides::CheckedSlide;
 use schism_typescript::{Declarations, Foreign};
 
 #[test]
@@ -18,6 +19,7 @@ fn declarations_are_up_to_date() {
         .with::<LessonList>()
         .with::<LessonResponse>()
         .with::<LessonRunsView>()
-        .with_flattened::<LessonPresentation, Foreign<Presentation>>()
+        .with::<NetworkRunData>()
+        .with_flattened::<CheckedLessonSlide, Foreign<CheckedSlide>>()
         .assert_up_to_date("lessons");
 }

@@ -42,8 +42,9 @@ impl FifoQueue {
             } else {
                 (SpanKind::Processing, format!("processing on {}", host.name()))
             };
-            context.begin_span(now, SpanKind::Queueing, &format!("queued on {}", host.name()));
-            context.begin_span(until - work, kind, &label);
+            let start = until - work;
+            context.schedule_work(now..start, SpanKind::Queueing, &format!("queued on {}", host.name()));
+            context.schedule_work(start..until, kind, &label);
         }
 
         sleep_until(host, until).await;

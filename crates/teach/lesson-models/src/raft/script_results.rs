@@ -3,7 +3,7 @@
 use crate::evidence_tables::EvidenceTable;
 use crate::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::predictions::Measurement;
-use crate::replication_helpers::request_spans;
+use crate::traced_request::RunTraces;
 use schism_run::cluster_state::ClusterState;
 use schism_run::{CompletedRun, RunError};
 use schism_trace::Trace;
@@ -23,7 +23,7 @@ pub(super) fn run_script(
     Ok(VariantResults {
         measured: measure(&run),
         evidence: vec![state_table(&run.trace, script.question_time())],
-        timelines: request_spans(&run),
+        traces: RunTraces::default(),
         trace_digest: run.outcome.digest,
         simulated_s: run.outcome.simulated_s,
     })

@@ -6,7 +6,6 @@ use super::list_command;
 use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
-use crate::lessons::lesson_slides::LessonPresentation;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{self, LessonFile, VariantComparison, case_study};
 use crate::report::case_study_view::CaseStudySteps;
@@ -444,7 +443,9 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
 
 /// Renders the slides of a lesson, and lists those that do not apply.
 fn render_slides(lesson_file: &LessonFile, seed: u64, terminal: &mut Terminal) -> Result<String, CliError> {
-    let LessonPresentation { presentation, notices } = lesson_file.present(seed)?;
+    let comparison = simulate(lesson_file, lesson_file.model.variants().iter(), seed, terminal)?;
+    let presentation = lesson_file.present(&comparison)?;
+    let notices = &presentation.notices;
     if presentation.slides.is_empty() {
         return Err(CliError::input(format!(
             "no slide applies; correct or remove them:\n{}",
@@ -453,7 +454,7 @@ fn render_slides(lesson_file: &LessonFile, seed: u64, terminal: &mut Terminal) -
     }
 
     for notice in notices {
-        terminal.print_note(&wrap_text(&notice, LINE_WIDTH, 0));
+        terminal.print_note(&wrap_text(notice, LINE_WIDTH, 0));
     }
     Ok(presentation.to_html())
 }

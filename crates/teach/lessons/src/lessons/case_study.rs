@@ -13,6 +13,7 @@ use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::variant_comparison::run_variant;
 use schism_lesson_models::model_trait::LessonModel;
 use schism_lesson_models::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
+use schism_lesson_models::traced_request::TracedRequest;
 use schism_lesson_models::validation_error::ValidationError;
 use schism_report::request_spans::RequestTimeline;
 use schism_run::RunError;
@@ -267,7 +268,13 @@ impl CaseStudy {
         Ok(CaseRun {
             symptom: measure(&self.symptom),
             findings: self.inquiries.iter().map(|inquiry| measure(&inquiry.finding)).collect(),
-            timelines: run.results.timelines,
+            timelines: run
+                .results
+                .traces
+                .requests
+                .iter()
+                .map(TracedRequest::to_timeline)
+                .collect(),
             simulated_s: run.results.simulated_s,
             digest: run.digest,
         })

@@ -5,6 +5,7 @@
 //! [`LessonFile::explain`](super::LessonFile::explain) has the measurements.
 
 use super::choice_simulation;
+use super::network_layout::NetworkLayout;
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
 use schism_lesson_models::model_trait::LessonModel;
@@ -32,7 +33,10 @@ pub struct LessonText {
     /// The title of the picture of each variant that the slides show.
     #[serde(default)]
     pub runs: BTreeMap<String, String>,
-    /// The slides. Those before the first question introduce the lesson.
+    /// The picture of a lesson that is not about a cluster.
+    pub network: Option<NetworkLayout>,
+    /// The slides. Those before the first question introduce the lesson. The others keep their placeholders until
+    /// they are presented.
     #[serde(default)]
     pub slides: Vec<LessonSlide>,
     /// The questions, in order.
@@ -71,7 +75,8 @@ impl LessonText {
     /// # Errors
     /// Returns an error if a question is invalid, or if the lesson names an unknown variant.
     pub(crate) fn validate(&self, model: &dyn LessonModel) -> Result<(), ValidationError> {
-        for variant in self.runs.keys().chain([&self.evidence]) {
+        let in_layout = self.network.iter().flat_map(NetworkLayout::named_variants);
+        for variant in self.runs.keys().chain([&self.evidence]).chain(in_layout) {
             if model.variant(variant).is_none() {
                 let help = format!("allowed: {}", model.variant_names().join(", "));
                 return Err(ValidationError::new(format!("unknown variant `{variant}`"), help));
@@ -106,7 +111,7 @@ impl LessonText {
         for title in lesson.runs.values_mut() {
             *title = values.fill(title)?.text;
         }
-        for slide in &mut lesson.slides {
+        for slide in &mut lesson.slides[..self.introductory_slides().len()] {
             fill_slide(slide, values)?;
         }
         Ok(lesson)

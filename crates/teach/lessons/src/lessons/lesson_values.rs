@@ -17,6 +17,9 @@ use toml::de::{DeTable, DeValue};
 /// The fields whose text is shown after the runs.
 const FIELDS_WITH_MEASUREMENTS: [&str; 2] = ["explanation", "takeaway"];
 
+/// Stands in for every measurement while a text is validated.
+const ANY_MEASUREMENT: Option<f64> = Some(1.0);
+
 /// The entries of a table, in the order of the file.
 type Entries<T> = Vec<(String, Spanned<T>)>;
 
@@ -153,6 +156,24 @@ impl LessonValues {
             DeValue::Table(table) => table
                 .iter()
                 .try_for_each(|(field, value)| self.validate_texts(document, field.get_ref(), value)),
+            // The slides from the first question on are shown after the runs.
+            DeValue::Array(slides) if field == "slides" => {
+                let count = slides
+                    .iter()
+                    .take_while(|slide| slide.get_ref().get("question").is_none());
+                let (introduction, results) = slides.split_at(count.count());
+                let after_runs = LessonValues {
+                    before_runs: self.with_measurements(|_| ANY_MEASUREMENT),
+                    claims: Vec::new(),
+                };
+
+                for slide in introduction {
+                    self.validate_texts(document, field, slide)?;
+                }
+                results
+                    .iter()
+                    .try_for_each(|slide| after_runs.validate_texts(document, field, slide))
+            }
             DeValue::Array(items) => items
                 .iter()
                 .try_for_each(|item| self.validate_texts(document, field, item)),
@@ -170,8 +191,7 @@ impl LessonValues {
     }
 
     fn validate_text(&self, field: &str, text: &str) -> Result<(), TemplateError> {
-        let any_measurement = Some(1.0);
-        self.with_measurements(|_| any_measurement).fill(text)?;
+        self.with_measurements(|_| ANY_MEASUREMENT).fill(text)?;
 
         if !FIELDS_WITH_MEASUREMENTS.contains(&field)
             && let Err(mut error) = self.before_runs.fill(text)

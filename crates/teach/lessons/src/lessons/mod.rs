@@ -6,6 +6,7 @@
 //! * [`lesson_text`]: the text and questions for a class.
 //! * [`lesson_values`]: the values of the placeholders in that text.
 //! * [`slide_text`], [`lesson_slides`]: the slides in a lesson file, and their presentation on the lesson's runs.
+//! * [`network_layout`], [`network_run`], [`network_slides`]: the picture of a lesson that is not about a cluster.
 //! * `explanations`: the text that is shown after the runs.
 //! * [`question`]: grading of answers.
 //! * [`choice_simulation`]: choices that can be simulated.
@@ -20,6 +21,9 @@ pub mod lesson_registry;
 pub mod lesson_slides;
 pub mod lesson_text;
 pub mod lesson_values;
+pub mod network_layout;
+pub mod network_run;
+pub mod network_slides;
 pub mod question;
 pub mod slide_text;
 pub mod variant_comparison;

@@ -157,7 +157,7 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
     let (lesson_file, seed) = request.load()?;
     let comparison = compare_sequentially(
         &*lesson_file.model,
-        lesson_file.model.variant(&lesson_file.lesson.evidence),
+        lesson_file.introductory_variants(),
         seed,
         should_continue,
     )?;
@@ -166,7 +166,7 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
         prompt: LessonPrompt::new(&lesson_file, &comparison),
         identity: RunIdentity::new(seed),
         student: request.student.as_deref(),
-        presentation: lesson_file.present_introduction(seed)?,
+        presentation: lesson_file.present_introduction(&comparison)?,
     };
     Ok(to_json_line("lesson", response))
 }
@@ -210,7 +210,7 @@ pub(super) fn grade(
         identity: RunIdentity::new(seed),
         command,
         file: submission_file,
-        presentation: lesson_file.present(seed)?,
+        presentation: lesson_file.present(&comparison)?,
     };
     Ok(to_json_line("answered", response))
 }

@@ -208,7 +208,9 @@ impl<'a> LessonRunsView<'a> {
                 .variant(run.setup.variant)
                 .expect("the variant belongs to this lesson");
             let evidence = run.results.evidence.iter().map(EvidenceChart::from_table).collect();
-            let requests = RequestSpanTable::from_requests(&run.results.timelines);
+            let requests = RequestSpanTable::from_requests(
+                run.results.traces.requests.iter().map(|request| request.to_timeline()),
+            );
             VariantRunView {
                 name: variant.name,
                 description: lesson_file.model.describe_variant(variant),

@@ -3,6 +3,7 @@
 use schism_run::RunError;
 use schism_scenario::ScenarioError;
 use schism_scenario::name_suggestions::allowed_names_help;
+use std::ops::RangeInclusive;
 
 /// An error in one slide: it is malformed, or its runs contradict it.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +36,8 @@ impl SlideError {
         }
     }
 
-    pub(crate) fn contradiction(problem: String) -> SlideError {
+    /// Creates the error of a slide that its runs contradict.
+    pub fn contradiction(problem: String) -> SlideError {
         SlideError {
             problem,
             help: "change the slide, or undo the change of the seed, the scenario or the store".into(),
@@ -55,15 +57,22 @@ pub enum DeckError {
     Run(#[from] RunError),
 }
 
-/// Returns the position of `name` in `names`. The error calls it a `kind`, such as a node.
-pub(crate) fn find_name(
-    kind: &str,
-    name: &str,
-    names: impl IntoIterator<Item: AsRef<str>>,
-) -> Result<usize, SlideError> {
+/// Returns the position of `name` in `names`.
+///
+/// # Errors
+/// Returns an error, which calls `name` a `kind` such as a node, if it is missing.
+pub fn find_name(kind: &str, name: &str, names: impl IntoIterator<Item: AsRef<str>>) -> Result<usize, SlideError> {
     let names: Vec<_> = names.into_iter().collect();
     let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
 
     let position = names.iter().position(|known| *known == name);
     position.ok_or_else(|| SlideError::new(format!("unknown {kind} `{name}`"), allowed_names_help(name, names)))
+}
+
+pub(crate) fn check_count(items: &str, count: usize, allowed: RangeInclusive<usize>) -> Result<(), SlideError> {
+    if allowed.contains(&count) {
+        return Ok(());
+    }
+    let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
+    Err(SlideError::new(format!("the number of {items} is {count}"), help))
 }

@@ -18,8 +18,8 @@ mod slide;
 mod truncation;
 
 pub use deck::Deck;
-pub use error::{DeckError, SlideError, SlideErrorKind};
-pub use page::SCRIPT_MODULES;
+pub use error::{DeckError, SlideError, SlideErrorKind, find_name};
+pub use page::{SCRIPT_MODULES, render_slides_page};
 pub use picture::{Layer, Picture};
 pub use presentation::{CheckedQuestion, CheckedSlide, Presentation};
 pub use shown_run::ShownRun;

@@ -23,8 +23,7 @@ pub const SCRIPT_MODULES: &[(&str, &str)] = script_modules!("slides":
 impl Presentation {
     /// Renders the page that plays the slides. It cannot access the network.
     pub fn to_html(&self) -> String {
-        let scripts = embed_scripts(&[], "#slides/main.mjs");
-        self.render(&scripts, &content_security_policy(&scripts, CSS))
+        render_slides_page(&self.title, &to_compressed_json(self))
     }
 
     /// Renders a page that can send requests to its own server. It also has `extra_modules`, as (specifier, source)
@@ -32,20 +31,25 @@ impl Presentation {
     pub fn to_served_html(&self, extra_modules: &[(&str, &str)], entry: &str) -> String {
         let scripts = embed_scripts(extra_modules, entry);
         let policy = content_security_policy(&scripts, CSS) + "; connect-src 'self'";
-        self.render(&scripts, &policy)
+        render(&self.title, &to_compressed_json(self), &scripts, &policy)
     }
+}
 
-    fn render(&self, scripts: &str, policy: &str) -> String {
-        let data = to_compressed_json(self);
+/// Renders the page that plays slides. `data` is the result of [`to_compressed_json`] for a [`Presentation`], or for
+/// that of a lesson. The page cannot access the network.
+pub fn render_slides_page(title: &str, data: &str) -> String {
+    let scripts = embed_scripts(&[], "#slides/main.mjs");
+    render(title, data, &scripts, &content_security_policy(&scripts, CSS))
+}
 
-        // Insert the title last so that it is not searched for placeholders.
-        include_str!("../../pages/slides/slides.html")
-            .replacen("{{policy}}", policy, 1)
-            .replacen("{{style}}", CSS, 1)
-            .replacen("{{scripts}}", scripts, 1)
-            .replacen("{{data}}", &data, 1)
-            .replacen("{{title}}", &escape_html(&self.title), 1)
-    }
+fn render(title: &str, data: &str, scripts: &str, policy: &str) -> String {
+    // Insert the title last so that it is not searched for placeholders.
+    include_str!("../../pages/slides/slides.html")
+        .replacen("{{policy}}", policy, 1)
+        .replacen("{{style}}", CSS, 1)
+        .replacen("{{scripts}}", scripts, 1)
+        .replacen("{{data}}", data, 1)
+        .replacen("{{title}}", &escape_html(title), 1)
 }
 
 fn embed_scripts(extra_modules: &[(&str, &str)], entry: &str) -> String {

@@ -1,7 +1,7 @@
 //! Slides that have been checked against their runs.
 
 use crate::slides::cursor::Cursor;
-use crate::slides::error::{SlideError, find_name};
+use crate::slides::error::{SlideError, check_count, find_name};
 use crate::slides::picture::Picture;
 use crate::slides::shown_run::ShownRun;
 use crate::slides::slide::{Question, Slide};
@@ -11,7 +11,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 // What fits in the frame of `pages/slides/frame.mjs`, at a size that the back of a room can read.
-const RUNS_PER_SLIDE: RangeInclusive<usize> = 1..=2;
 const CHOICES: RangeInclusive<usize> = 2..=4;
 const NARRATION_WORDS: RangeInclusive<usize> = 1..=25;
 const NARRATION_CHARS: RangeInclusive<usize> = 1..=180;
@@ -85,7 +84,7 @@ impl Presentation {
     /// Returns an error if the slide is malformed or does not fit in a frame, if its event does not occur, or if the
     /// runs contradict its conditions.
     pub fn push(&mut self, slide: &Slide) -> Result<(), SlideError> {
-        let runs = self.find_runs(slide)?;
+        let runs = slide.find_runs(self.runs.iter().map(|run| run.name.as_str()))?;
         slide.picture.check(runs.iter().map(|index| &self.runs[*index]))?;
 
         let mut start = Cursor::new(runs.iter().map(|index| &self.runs[*index]));
@@ -99,45 +98,26 @@ impl Presentation {
         stop.advance_to(stop.time() + Duration::from_millis(slide.then_ms.into()));
         stop.check(&slide.expect)?;
 
-        let heading = start.fill(heading_of(slide)?)?;
-        check_count("characters in the heading", heading.chars().count(), HEADING_CHARS)?;
-
-        let text = stop.fill(&slide.text)?;
-        check_count("words in `text`", text.split_whitespace().count(), NARRATION_WORDS)?;
-        check_count("characters in `text`", text.chars().count(), NARRATION_CHARS)?;
-
         let question = match &slide.question {
-            Some(question) => Some(check_question(question, &start, &stop)?),
+            Some(question) => Some(CheckedQuestion::new(&fill_question(question, &start, &stop)?)?),
             None => None,
         };
 
-        let columns = slide.notes_table.first().map_or(0, Vec::len);
-        for row in &slide.notes_table {
-            check_count("cells in a row of `notes_table`", row.len(), columns..=columns)?;
-        }
-
-        self.slides.push(CheckedSlide {
-            heading,
+        let checked = CheckedSlide {
+            heading: start.fill(slide.heading()?)?,
             question,
             runs,
             picture: slide.picture.clone(),
             from: start.time(),
             until: stop.time(),
-            text,
+            text: stop.fill(&slide.text)?,
             notes: stop.fill(&slide.notes)?,
             notes_table: slide.notes_table.clone(),
-        });
+        };
+        checked.check_lengths()?;
+
+        self.slides.push(checked);
         Ok(())
-    }
-
-    fn find_runs(&self, slide: &Slide) -> Result<Vec<usize>, SlideError> {
-        let is_title_slide = slide.show.is_empty() && slide.question.is_none();
-        if !is_title_slide {
-            check_count("runs in `show`", slide.show.len(), RUNS_PER_SLIDE)?;
-        }
-
-        let find = |name: &String| find_name("run", name, self.runs.iter().map(|run| &run.name));
-        slide.show.iter().map(find).collect()
     }
 
     /// Returns the time at which the last slide with any of `runs` stopped.
@@ -148,42 +128,53 @@ impl Presentation {
     }
 }
 
-fn heading_of(slide: &Slide) -> Result<&str, SlideError> {
-    match (&slide.title, &slide.question) {
-        (Some(title), None) => Ok(title),
-        (None, Some(question)) => Ok(&question.prompt),
-        _ => Err(SlideError::new(
-            "it needs exactly one heading",
-            "set either `title` or `question`",
-        )),
-    }
+fn fill_question(question: &Question, start: &Cursor, stop: &Cursor) -> Result<Question, SlideError> {
+    let choices = question.choices.iter().map(|choice| start.fill(choice));
+    Ok(Question {
+        prompt: start.fill(&question.prompt)?,
+        choices: choices.collect::<Result<_, _>>()?,
+        answer: stop.fill(&question.answer)?,
+    })
 }
 
-fn check_question(question: &Question, start: &Cursor, stop: &Cursor) -> Result<CheckedQuestion, SlideError> {
-    check_count("choices", question.choices.len(), CHOICES)?;
-    let max_chars = MAX_CHARS_OF_CHOICES / question.choices.len();
+impl CheckedSlide {
+    /// Checks that the texts fit in a frame.
+    ///
+    /// # Errors
+    /// Returns an error if one is empty or too long, or if the rows of the table differ in length.
+    pub fn check_lengths(&self) -> Result<(), SlideError> {
+        check_count("characters in the heading", self.heading.chars().count(), HEADING_CHARS)?;
+        check_count("words in `text`", self.text.split_whitespace().count(), NARRATION_WORDS)?;
+        check_count("characters in `text`", self.text.chars().count(), NARRATION_CHARS)?;
 
-    let mut choices = Vec::new();
-    for template in &question.choices {
-        let choice = start.fill(template)?;
-        check_count("characters in a choice", choice.chars().count(), 1..=max_chars)?;
-        if choices.contains(&choice) {
-            return Err(SlideError::new(
-                format!("two choices are `{choice}`"),
-                "change one of them",
-            ));
+        let columns = self.notes_table.first().map_or(0, Vec::len);
+        for row in &self.notes_table {
+            check_count("cells in a row of `notes_table`", row.len(), columns..=columns)?;
         }
-        choices.push(choice);
+        Ok(())
     }
-
-    let answer = find_name("answer", &stop.fill(&question.answer)?, &choices)?;
-    Ok(CheckedQuestion { choices, answer })
 }
 
-fn check_count(items: &str, count: usize, allowed: RangeInclusive<usize>) -> Result<(), SlideError> {
-    if allowed.contains(&count) {
-        return Ok(());
+impl CheckedQuestion {
+    /// Checks a question whose placeholders have been filled in.
+    ///
+    /// # Errors
+    /// Returns an error if the choices do not fit in a frame, if two are equal, or if none is the answer.
+    pub fn new(Question { choices, answer, .. }: &Question) -> Result<CheckedQuestion, SlideError> {
+        check_count("choices", choices.len(), CHOICES)?;
+        let max_chars = MAX_CHARS_OF_CHOICES / choices.len();
+
+        for (index, choice) in choices.iter().enumerate() {
+            check_count("characters in a choice", choice.chars().count(), 1..=max_chars)?;
+            if choices[..index].contains(choice) {
+                let problem = format!("two choices are `{choice}`");
+                return Err(SlideError::new(problem, "change one of them"));
+            }
+        }
+
+        Ok(CheckedQuestion {
+            choices: choices.clone(),
+            answer: find_name("answer", answer, choices)?,
+        })
     }
-    let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
-    Err(SlideError::new(format!("the number of {items} is {count}"), help))
 }

@@ -1,18 +1,24 @@
 //! A slide as it is written in a file.
 
+use crate::slides::error::{SlideError, check_count, find_name};
 use crate::slides::picture::Picture;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// The runs that fit in the frame of `pages/slides/frame.mjs`.
+const RUNS_PER_SLIDE: RangeInclusive<usize> = 1..=2;
 
 /// The value that each of several facts must have, as in `{ "raft.copies(Ana)" = 2 }`.
 pub type Conditions = BTreeMap<String, toml::Value>;
 
 /// A slide, which asks a question, plays its runs to an event, and then states the result.
 ///
-/// In its texts, a fact in braces stands for its value. `Q` is the form in which the file gives a question.
+/// In its texts, a fact in braces stands for its value. `Q` and `P` are the forms in which the file gives a question
+/// and a picture.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Slide<Q = Question> {
+pub struct Slide<Q = Question, P = Picture> {
     /// The heading of a slide without a question.
     pub title: Option<String>,
     /// The question, which is asked before the slide plays.
@@ -21,7 +27,7 @@ pub struct Slide<Q = Question> {
     pub show: Vec<String>,
     /// What is drawn of those runs.
     #[serde(default)]
-    pub picture: Picture,
+    pub picture: P,
     /// The slide starts when these conditions first hold. By default, it starts where its runs were last shown.
     pub from: Option<Conditions>,
     /// The slide plays until these conditions hold.
@@ -43,14 +49,46 @@ pub struct Slide<Q = Question> {
     pub notes_table: Vec<Vec<String>>,
 }
 
-impl<Q> Slide<Q> {
-    /// Returns the slide with a question of another form.
-    pub fn with_question<R>(self, question: Option<R>) -> Slide<R> {
+impl<P> Slide<Question, P> {
+    /// Returns the title, or the text of the question.
+    ///
+    /// # Errors
+    /// Returns an error if the slide has both or neither.
+    pub fn heading(&self) -> Result<&str, SlideError> {
+        match (&self.title, &self.question) {
+            (Some(title), None) => Ok(title),
+            (None, Some(question)) => Ok(&question.prompt),
+            _ => Err(SlideError::new(
+                "it needs exactly one heading",
+                "set either `title` or `question`",
+            )),
+        }
+    }
+
+    /// Returns the positions in `names` of the runs that the slide shows.
+    ///
+    /// # Errors
+    /// Returns an error if a run is unknown, or if the runs do not fit in a frame.
+    pub fn find_runs<'a>(&self, names: impl Iterator<Item = &'a str> + Clone) -> Result<Vec<usize>, SlideError> {
+        let is_title_slide = self.show.is_empty() && self.question.is_none();
+        if !is_title_slide {
+            check_count("runs in `show`", self.show.len(), RUNS_PER_SLIDE)?;
+        }
+        self.show
+            .iter()
+            .map(|name| find_name("run", name, names.clone()))
+            .collect()
+    }
+}
+
+impl<Q, P> Slide<Q, P> {
+    /// Returns the slide with a question and a picture of other forms.
+    pub fn convert<R, S>(self, question: Option<R>, picture: S) -> Slide<R, S> {
         Slide {
             title: self.title,
             question,
             show: self.show,
-            picture: self.picture,
+            picture,
             from: self.from,
             until: self.until,
             then_ms: self.then_ms,

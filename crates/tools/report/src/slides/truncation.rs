@@ -24,14 +24,8 @@ pub fn truncate_run(run: &mut CompletedRun, until: ScenarioTime) {
 }
 
 impl Presentation {
-    /// Removes the notes, and everything that happens in a run after its last slide, for a student who has yet to
-    /// predict it.
+    /// Removes everything that happens in a run after its last slide, for a student who has yet to predict it.
     pub fn hide_later_events(&mut self) {
-        for slide in &mut self.slides {
-            slide.notes.clear();
-            slide.notes_table.clear();
-        }
-
         for index in 0..self.runs.len() {
             let until = self.last_shown_time(&[index]);
             let run = &mut self.runs[index].run;
