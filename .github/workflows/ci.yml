@@ -16,8 +16,8 @@ jobs:
       CHROMIUM: /usr/bin/google-chrome
       FIREFOX: /usr/bin/firefox
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version-file: package.json
       - uses: Swatinem/rust-cache@v2
@@ -33,7 +33,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
       - run: cargo run -- compare split-brain --seed 7
       - run: cargo test

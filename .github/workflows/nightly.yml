@@ -18,8 +18,8 @@ jobs:
       CHROMIUM: /usr/bin/google-chrome
       FIREFOX: /usr/bin/firefox
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version-file: package.json
       - uses: mamba-org/setup-micromamba@v2
@@ -29,7 +29,7 @@ jobs:
   seeds:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: PROPTEST_CASES=10000 PROPTEST_RNG_SEED=${{ github.run_id }} cargo test --locked --test split_brain
       - run: SCHISM_SEEDS=20 cargo test --locked -p schism-system-tests --test runs simulator_agreement
       - run: cargo run --locked -- sweep chaos --system raft --seeds ${{ github.run_id }}000+500

@@ -1,4 +1,4 @@
-# Publishes the playground to GitHub Pages on every push to main. To enable it, choose "GitHub Actions" as the source
+# Publishes the site to GitHub Pages on every push to main. To enable it, choose "GitHub Actions" as the source
 # under Pages in the repository settings.
 name: pages
 on:
@@ -16,12 +16,16 @@ jobs:
   build:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - run: rustup toolchain install stable --profile minimal --target wasm32-wasip1 && rustup default stable
-      - run: crates/teach/lessons/src/playground/build playground
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
-          path: playground
+          node-version-file: package.json
+      - run: rustup update stable && rustup default stable
+      - run: cargo install --locked mdbook@0.5.4
+      - run: docs/site/build target/site
+      - uses: actions/upload-pages-artifact@v5
+        with:
+          path: target/site
   deploy:
     needs: build
     runs-on: ubuntu-latest
@@ -30,4 +34,4 @@ jobs:
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

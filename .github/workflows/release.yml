@@ -1,4 +1,4 @@
-# Builds the command and the playground's static site for a tag such as v0.1.0, and attaches them to a draft release.
+# Builds the command and the static site for a tag such as v0.1.0, and attaches them to a draft release.
 name: release
 on:
   push:
@@ -21,7 +21,7 @@ jobs:
     env:
       NAME: schism-${{ github.ref_name }}-${{ matrix.target }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Build
         run: cargo install --locked --no-track --path crates/cli --root "$NAME"
       - name: Check that recordings from Linux replay identically on this platform
@@ -32,7 +32,7 @@ jobs:
         run: |
           cp CHANGELOG.md LICENSE-APACHE LICENSE-MIT README.md "$NAME"
           tar -czf "$NAME.tar.gz" "$NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ env.NAME }}
           path: ${{ env.NAME }}.tar.gz
@@ -41,12 +41,17 @@ jobs:
     env:
       NAME: schism-${{ github.ref_name }}-site
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version-file: package.json
+      - run: rustup update stable && rustup default stable
+      - run: cargo install --locked mdbook@0.5.4
       - name: Build
-        run: crates/teach/lessons/src/playground/build "$NAME"
+        run: docs/site/build "$NAME"
       - name: Archive
         run: tar -czf "$NAME.tar.gz" "$NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ env.NAME }}
           path: ${{ env.NAME }}.tar.gz
@@ -56,7 +61,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - env:

@@ -13,32 +13,40 @@ import puppeteer from "puppeteer-core";
 /** @typedef {import("playwright-core").BrowserContextOptions & { hash?: string }} VisitOptions */
 
 const root = path.resolve(import.meta.dirname, "../../../..");
-/** The directory of the playground's static site. */
-export const staticSiteDir = path.join(root, "target/playground");
+/** The directory of the static site. */
+export const staticSiteDir = path.resolve(root, process.env.SITE_DIR ?? "target/site");
+const builtBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
 /** The path of the `schism` executable. */
-export const schismBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
+export const schismBinary = process.env.SCHISM ?? builtBinary;
 
 const CONTENT_TYPES = {
   ".html": "text/html",
   ".css": "text/css",
   ".js": "text/javascript",
   ".json": "application/json",
+  ".svg": "image/svg+xml",
 };
 
 const SITE_PATH = "/course/schism/";
 
-/** Serves the static site like a course page: in a subdirectory, and without content types for `.wasm` and `.mjs`. */
-async function serveFiles() {
+/**
+ * Serves the static site as the plainest server would: below a path, without an index for a directory, and without
+ * content types for `.wasm` and `.mjs`. `address` is that of the playground.
+ */
+export async function serveSite() {
   const files = http.createServer((request, response) => {
-    const file = path.join(staticSiteDir, path.normalize(request.url).slice(SITE_PATH.length) || "index.html");
-    if (!request.url.startsWith(SITE_PATH) || !fs.existsSync(file)) return response.writeHead(404).end();
+    const { pathname } = new URL(request.url, "http://localhost");
+    const file = path.join(staticSiteDir, pathname.slice(SITE_PATH.length));
+    const isFile = fs.statSync(file, { throwIfNoEntry: false })?.isFile();
+    if (!pathname.startsWith(SITE_PATH) || !isFile) return response.writeHead(404).end();
     response.writeHead(200, { "content-type": CONTENT_TYPES[path.extname(file)] ?? "application/octet-stream" });
     return fs.createReadStream(file).pipe(response);
   });
   files.listen(0, "127.0.0.1");
   await once(files, "listening");
   const { port } = /** @type {import("node:net").AddressInfo} */ (files.address());
-  return { address: `http://127.0.0.1:${port}${SITE_PATH}`, stop: () => files.close() };
+  const siteUrl = `http://127.0.0.1:${port}${SITE_PATH}`;
+  return { siteUrl, address: `${siteUrl}playground/index.html`, stop: () => files.close() };
 }
 
 /** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for students. */
@@ -67,12 +75,13 @@ export function setUpPlayground() {
   const addressOf = (engine) => servers[engine].address;
   const fixture = {
     addressOf,
+    siteUrl: () => servers.wasm.siteUrl,
     /** @type {(engine: string, options?: VisitOptions) => ReturnType<typeof visit>} */
     visit: (engine, { hash = "", ...options } = {}) => visit(fixture.browser, addressOf(engine) + hash, options),
   };
   before(async () => {
     fixture.browser = await launchBrowser();
-    servers.wasm = await serveFiles();
+    servers.wasm = await serveSite();
     servers.native = await servePlayground();
   });
   after(async () => {

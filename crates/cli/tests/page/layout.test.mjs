@@ -103,7 +103,7 @@ for (const screen of Object.keys(SCREENS)) {
   testWithEngine("wasm", `the first screen and a fork are readable on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen);
     await page.waitForSelector("#crash-leader:enabled");
-    const parts = page.locator("#first > nav, .headline, .cluster > *, .player > :visible");
+    const parts = page.locator("#site-header, .headline, .cluster > *, .player > :visible");
     await saveScreenshot(page, "first-screen");
     await assertShareScreen(page, parts);
     for (const ms of [4000, 4500, 7000, 8800, 12_000, 13_480, 18_000, 2500]) {

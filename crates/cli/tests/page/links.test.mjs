@@ -48,12 +48,13 @@ async function assertForkOpensAt(t, server, siteUrl) {
 }
 
 test("with --site-url, links to a fork, a lesson and a sale open on the static site", async (t) => {
-  const siteUrl = fixture.addressOf("wasm");
+  const siteUrl = fixture.siteUrl();
+  const playgroundUrl = fixture.addressOf("wasm");
   const server = await serve(t, "--site-url", siteUrl);
-  await assertForkOpensAt(t, server, siteUrl);
+  await assertForkOpensAt(t, server, playgroundUrl);
   assert.equal(
     await copyLink(await open(t, `${server.address}#lesson=raft-intro&student=ada`)),
-    `${siteUrl}#lesson=raft-intro`,
+    `${playgroundUrl}#lesson=raft-intro`,
   );
   const game = await serve(t, "--site-url", siteUrl, ...CLASS_OPTIONS);
   const projector = await open(t, `${game.address}game`);
@@ -63,7 +64,7 @@ test("with --site-url, links to a fork, a lesson and a sale open on the static s
   await projector.getByText(": sold to").waitFor();
   await projector.click("#end");
   const link = await copyLink(projector);
-  assert.ok(link.startsWith(`${siteUrl}#toml=`), link);
+  assert.ok(link.startsWith(`${playgroundUrl}#toml=`), link);
   await (await open(t, link)).locator("#verdicts .pass").first().waitFor();
   assert.equal(
     (await fetch(`${game.phones}/playground/`)).status,

@@ -155,7 +155,7 @@ for (const viewport of SCREENS) {
     async (engine) => {
       const { page, context, errors } = await start(engine, { viewport });
       await assertFitsScreen(page, viewport, "#setting");
-      const lessons = await page.getByRole("link", { name: "All lessons" }).boundingBox();
+      const lessons = await page.getByRole("link", { name: "Lessons" }).boundingBox();
       assert.ok(lessons.y >= 0, "the lessons link is visible");
       assert.ok(lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
       // The question is shown without revealing the answer.

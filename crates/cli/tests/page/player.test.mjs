@@ -172,11 +172,11 @@ for (const engine of ["native", "wasm"]) {
   testWithEngine(engine, "the first screen names schism, invites a click, and links to the class", async (each, t) => {
     const { page, context, errors } = await openPlayground({}, each);
     t.after(() => context.close());
-    assert.match(await page.innerText("#first > nav"), /^schism/);
+    assert.match(await page.innerText("#site-header"), /^schism/);
     assert.deepEqual(await page.locator(".vote b").allTextContents(), ["A", "B", "C", "D"]);
     assert.match(await page.innerText(".invitation"), /^Click a server, link, partition or customer/);
 
-    await page.getByRole("link", { name: "The first class" }).click({ timeout: 120_000 });
+    await page.getByRole("link", { name: "First class" }).click({ timeout: 120_000 });
 
     await page.locator("#frame > svg").waitFor();
     assert.deepEqual(errors, []);
@@ -192,5 +192,5 @@ test("during a class, the link leads the teacher to the votes, and students do n
 
   const { page, context } = await visit(fixture.browser, `${server.phones}/playground/`);
   t.after(() => context.close());
-  assert.equal(await page.getByRole("link", { name: "The first class" }).count(), 0);
+  assert.equal(await page.getByRole("link", { name: "First class" }).count(), 0);
 });

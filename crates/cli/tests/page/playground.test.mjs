@@ -80,7 +80,7 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
   }
   assert.deepEqual(errors, []);
   const isLocal = (url) =>
-    url.startsWith(fixture.addressOf(engine)) || url.startsWith("blob:") || url.startsWith("data:");
+    url.startsWith(new URL(".", fixture.addressOf(engine)).href) || url.startsWith("blob:") || url.startsWith("data:");
   assert.deepEqual(
     requests.filter((url) => !isLocal(url)),
     [],
@@ -221,7 +221,7 @@ test("the playground meets WCAG AA in both themes and at both widths", async () 
 });
 
 test("the compressed engine is smaller than 4 MB", () => {
-  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], {
+  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "playground/schism-engine.wasm")], {
     maxBuffer: 1 << 26,
   });
   assert.equal(status, 0, "the engine exists");
@@ -236,12 +236,12 @@ test("the static site includes the licences", () => {
       fs.readFileSync(path.join(staticSiteDir, name), "utf8"),
       fs.readFileSync(path.join(root, name), "utf8"),
     );
-    assert.ok(fs.existsSync(path.join(staticSiteDir, "wasi", name)), `the WASI shim's ${name}`);
+    assert.ok(fs.existsSync(path.join(staticSiteDir, "playground/wasi", name)), `the WASI shim's ${name}`);
   }
 });
 
 test("the two engines agree, and the page says so", async () => {
-  const report = JSON.parse(fs.readFileSync(path.join(staticSiteDir, "parity.json"), "utf8"));
+  const report = JSON.parse(fs.readFileSync(path.join(staticSiteDir, "playground/recorded/parity.json"), "utf8"));
   assert.ok(report.tested >= 32);
   assert.deepEqual(report.different, []);
   const { page, context } = await open("wasm");
@@ -277,13 +277,14 @@ test("the server accepts only valid local requests and sheds excess load", async
   assert.equal((await post(json, body)).kind, "ran");
 });
 
-test("the player follows the skip link in tab order", async () => {
+test("the skip link is first in tab order, and the player follows the header", async () => {
   const { page, context } = await open("native");
+  const headerLinks = await page.locator("#site-header a").allTextContents();
   const reached = [];
-  for (let press = 0; press < 2; press += 1) {
+  for (let press = 0; press < headerLinks.length + 2; press += 1) {
     await page.keyboard.press("Tab");
     reached.push(await page.evaluate(() => document.activeElement.textContent));
   }
-  assert.deepEqual(reached, ["Skip to the configuration", "Back"]);
+  assert.deepEqual(reached, ["Skip to the configuration", ...headerLinks, "Back"]);
   await context.close();
 });

@@ -14,6 +14,7 @@ import { startLessons } from "./lesson.mjs";
 import { renderParagraphs } from "./lesson_text.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
+import { withRecordedResponses } from "./recorded_responses.mjs";
 import {
   buildRunRequest,
   createConfig,
@@ -43,7 +44,9 @@ import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
 
 const isNative = document.documentElement.dataset.engine === "native";
-const engine = isNative ? engines.createNativeEngine(toggleCompileNotice) : engines.createWasmEngine();
+const engine = isNative
+  ? engines.createNativeEngine(toggleCompileNotice)
+  : withRecordedResponses(engines.createWasmEngine());
 /** @type {CatalogueResponse} */
 let catalogue;
 /** @type {RunConfig} */
@@ -609,7 +612,7 @@ async function openLink(recorded = null) {
 async function showRecordedRun() {
   if (isNative || location.hash) return null;
   /** @type {RecordedRun | null} */
-  const found = await fetchSiteFile("opening.json");
+  const found = await fetchSiteFile("recorded/opening.json");
   if (!found || location.hash) return null;
   runPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
@@ -621,7 +624,7 @@ let parity = "";
 async function describeParity() {
   if (isNative) return "";
   /** @type {{ tested: number, different: string[] } | null} */
-  const report = await fetchSiteFile("parity.json");
+  const report = await fetchSiteFile("recorded/parity.json");
   if (!report) {
     return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
   }

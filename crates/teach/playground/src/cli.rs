@@ -242,12 +242,15 @@ fn raise_open_file_limit() -> io::Result<()> {
 #[error("expected an http or https URL without `#`, such as https://example.edu/schism/")]
 struct InvalidSiteUrl;
 
+/// Returns the URL of the playground's page in the static site at `text`.
 fn parse_site_url(text: &str) -> Result<String, InvalidSiteUrl> {
     let is_absolute = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host() != Some("");
     if text.contains('#') || !text.parse().is_ok_and(is_absolute) {
         return Err(InvalidSiteUrl);
     }
-    Ok(text.to_owned())
+
+    let directory = text.trim_end_matches("/index.html").trim_end_matches('/');
+    Ok(format!("{directory}/playground/index.html"))
 }
 
 fn listen(address: IpAddr, port: u16) -> io::Result<TcpListener> {

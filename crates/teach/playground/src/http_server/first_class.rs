@@ -1,6 +1,6 @@
-//! The slides of the first class without votes, to which the playground's first screen links.
+//! The slides of the first class without votes, to which the header links.
 
-use super::text_response;
+use super::{site_header, text_response};
 use crate::class::rejection::Rejection;
 use axum::Router;
 use axum::extract::State;
@@ -41,7 +41,8 @@ async fn serve_page(State(html): State<Arc<OnceCell<String>>>) -> Result<Respons
 async fn build_page() -> Result<String, SlidesError> {
     let deck = Deck::first_class();
     let presentation = spawn_blocking(move || deck.present(&System::all(), deck.seed())).await??;
-    Ok(spawn_blocking(move || presentation.to_html()).await?)
+    let html = spawn_blocking(move || presentation.to_html()).await?;
+    Ok(site_header::add_to_slides(&html))
 }
 
 /// Returns the response for a page of slides.

@@ -13,6 +13,7 @@
 
 mod engine_endpoint;
 pub(crate) mod first_class;
+mod site_header;
 mod static_files;
 
 pub use engine_endpoint::{Backend, MAX_CONCURRENT_LARGE_READS, QUEUED_PER_JOB, RequestQueue};
@@ -211,11 +212,8 @@ fn native_index() -> String {
 fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: Router) -> Router {
     let index = native_index();
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
-    let mut index = with_site_url(&index, site_url);
-    if endpoint.audience == Audience::Students {
-        // The slides contain the answers on which the students vote.
-        index = index.replacen("id=\"first-class\"", "hidden", 1);
-    }
+    let index = index.replacen("{{site-header}}", &site_header::render(endpoint.audience), 1);
+    let index = with_site_url(&index, site_url);
 
     let page = move || async move { text_response("text/html", index) };
     let mut router = Router::new()
