@@ -1,9 +1,10 @@
 // Draws one frame of a slide as SVG. The screen, the handout and exported files all show it. Does not touch the DOM.
+import { describeNetwork, paintNetwork } from "#slides/network_picture.mjs";
 import { choiceLetter, diagramOf, timeOf } from "#slides/presentation.mjs";
 import { layoutCluster } from "#viewer/cluster_layout.mjs";
 import { describeDiagram, paintCluster } from "#viewer/cluster_painter.mjs";
 import { BOLD_WIDTH_FACTOR, crown } from "#viewer/cluster_shapes.mjs";
-import { estimateTextWidth, FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
+import { estimateTextWidth, FONT_FAMILY, shape, wrapLines } from "#viewer/svg_tree.mjs";
 import { LIGHT_THEME as THEME } from "#viewer/theme.mjs";
 
 /** @import { FrameOptions, Playhead, Slide, Step } from "#slides/types.d.ts" */
@@ -13,6 +14,8 @@ export const WIDTH = 1280;
 export const HEIGHT = 720;
 /** Just over 3 % of the height, which the back of a room can read. */
 const MIN_FONT_SIZE = 22;
+/** A crowded picture of traced requests may use a smaller font rather than leave something out. */
+const MIN_NETWORK_FONT_SIZE = 18;
 const LINE_HEIGHT = 1.18;
 
 const MARGIN = 40;
@@ -58,7 +61,7 @@ export function drawFrame(step, { playhead = null, votes = null, hint = "" } = {
     : [
         drawParagraph(slide.heading, HEADING, { size: 34, isBold: true }),
         drawPageNumber(slide),
-        drawPanels(slide, playhead ?? { t: timeOf(step), speed: 0 }),
+        drawPanels(slide, playhead ?? playheadOf(step)),
         showsResult ? drawResult(slide, votes) : slide.question && drawChoices(slide.question.choices, votes),
       ];
   return shape(
@@ -94,11 +97,18 @@ export function describeStep({ slide, phase }) {
 /** @param {Step} step */
 function describePictures(step) {
   const { slide } = step;
-  const playhead = { t: timeOf(step), speed: 0 };
-  return slide.panels
-    .map(({ title, run }) => `${title}: ${describeDiagram(diagramOf(slide, run, playhead))}`)
-    .join(" ");
+  const descriptions = slide.panels.map(({ title, run }, index) => {
+    if (slide.network) return `${title}: ${describeNetwork(slide, index, playheadOf(step))}`;
+    return `${title}: ${describeDiagram(diagramOf(slide, run, { t: timeOf(step), speed: 0 }))}`;
+  });
+  return descriptions.join(" ");
 }
+
+/**
+ * Returns the playhead of a step, or null for the end of its slide.
+ * @param {Step} step
+ */
+const playheadOf = ({ slide, phase }) => (phase === "question" ? { t: slide.from, speed: 0 } : null);
 
 /** @param {Slide} slide */
 function drawPageNumber({ number, total }) {
@@ -107,25 +117,39 @@ function drawPageNumber({ number, total }) {
 }
 
 /**
- * Draws the titled cluster diagrams of a slide, at their position in its frame.
+ * Draws the titled pictures of a slide, at their position in its frame.
  * @param {Slide} slide
- * @param {Playhead} playhead
+ * @param {Playhead | null} playhead Null for the end of the slide.
  */
 export function drawPanels(slide, playhead) {
   const width = (PICTURES.width + PANEL_GAP) / slide.panels.length - PANEL_GAP;
   const titleArea = { x: 0, y: -PANEL_TITLE_HEIGHT, width, height: PANEL_TITLE_HEIGHT };
 
-  return slide.panels.map(({ title, run }, index) => {
-    const diagram = diagramOf(slide, run, playhead);
-    const layout = layoutCluster(diagram, { width, height: PICTURES.height, minFontSize: MIN_FONT_SIZE });
+  return slide.panels.map(({ title }, index) => {
     return shape(
       "g",
       { transform: `translate(${PICTURES.x + index * (width + PANEL_GAP)} ${PICTURES.y})` },
       shape("rect", { ...titleArea, y: titleArea.y - 3, height: 3, fill: THEME.ink }),
       drawParagraph(title, titleArea, { size: 26, isBold: true, fill: THEME.accent }),
-      paintCluster(diagram, layout, THEME),
+      drawPicture(slide, index, playhead, { width, height: PICTURES.height }),
     );
   });
+}
+
+/**
+ * @param {Slide} slide
+ * @param {number} panel
+ * @param {Playhead | null} playhead
+ * @param {{ width: number, height: number }} size
+ */
+function drawPicture(slide, panel, playhead, size) {
+  if (slide.network) {
+    const fontSizes = { minFontSize: MIN_NETWORK_FONT_SIZE, maxFontSize: MIN_FONT_SIZE };
+    return paintNetwork(slide, panel, playhead, { ...size, ...fontSizes }, THEME);
+  }
+
+  const diagram = diagramOf(slide, slide.panels[panel].run, playhead ?? { t: slide.until, speed: 0 });
+  return paintCluster(diagram, layoutCluster(diagram, { ...size, minFontSize: MIN_FONT_SIZE }), THEME);
 }
 
 /**
@@ -237,20 +261,4 @@ export function drawParagraph(text, area, { size, isBold = false, fill = THEME.i
       return shape("text", { x: area.x, y: firstBaseline + index * spacing, ...length }, line);
     }),
   );
-}
-
-/**
- * @param {string} text
- * @param {number} width
- * @param {number} fontSize
- */
-function wrapLines(text, width, fontSize) {
-  const [firstWord, ...words] = text.split(" ");
-  const lines = [firstWord];
-  for (const word of words) {
-    const longer = `${lines.at(-1)} ${word}`;
-    if (estimateTextWidth(longer, fontSize) <= width) lines[lines.length - 1] = longer;
-    else lines.push(word);
-  }
-  return lines;
 }

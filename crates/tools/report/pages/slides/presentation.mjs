@@ -1,12 +1,13 @@
 // Decodes a presentation, and divides it into steps. Does not touch the DOM.
 
+import { decodeNetworkRuns } from "#slides/network_run.mjs";
 import { frameAt } from "#viewer/cluster_picture.mjs";
 import { withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
-/** @import { PageData, Presentation } from "#json" */
+/** @import { LessonPresentation, PageData, Presentation } from "#json" */
 /** @import { Playhead, Slide, Step } from "#slides/types.d.ts" */
 /** @import { Run } from "#viewer/types/model.d.ts" */
 
@@ -14,11 +15,19 @@ const NS_PER_MS = 1e6;
 
 /**
  * Returns the slides of a presentation, with their runs.
- * @param {Presentation} presentation
+ * @param {Presentation | LessonPresentation} presentation
  * @returns {Promise<Slide[]>}
  */
 export async function decodeSlides({ runs, slides }) {
-  const panels = await Promise.all(runs.map(async ({ title, data }) => ({ title, run: await decodeRun(data) })));
+  // The runs of a presentation are all of one kind.
+  const traced = await decodeNetworkRuns(runs.flatMap((run) => ("network" in run ? [run.network] : [])));
+  const panels = await Promise.all(
+    runs.map(async (run, index) =>
+      "network" in run
+        ? { title: run.title, traces: traced[index] }
+        : { title: run.title, run: await decodeRun(run.data) },
+    ),
+  );
 
   return slides.map((slide, index) => ({
     ...slide,

@@ -1,6 +1,7 @@
 // A presentation as the page uses it.
 
-import type { CheckedSlide } from "#json";
+import type { CheckedNetworkPicture, CheckedSlide } from "#json";
+import type { NetworkRun } from "#slides/network.d.ts";
 import type { Run } from "#viewer/types/model.d.ts";
 
 export interface Slide
@@ -8,7 +9,10 @@ export interface Slide
   /** The position of the slide, from 1 to `total`. */
   number: number;
   total: number;
-  panels: { title: string; run: Run }[];
+  /** How the slide draws traced requests, unless it shows clusters. */
+  network?: CheckedNetworkPicture | null;
+  /** Each panel has `traces` if the slide has `network`, and otherwise `run`. */
+  panels: { title: string; run?: Run; traces?: NetworkRun }[];
   /** Simulated times in ms. */
   from: number;
   until: number;

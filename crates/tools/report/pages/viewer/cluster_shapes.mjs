@@ -3,7 +3,7 @@ import { centreOf } from "#viewer/cluster_layout.mjs";
 import { estimateTextWidth, shape } from "#viewer/svg_tree.mjs";
 
 /** @import { Box, Point, ShapeAttributes } from "#viewer/types/dom.d.ts" */
-/** @import { Curve, Paint, Tone, TonedText } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { Curve, Pen, Tone, TonedText } from "#viewer/types/cluster_diagram.d.ts" */
 
 /** The width of bold text, relative to `estimateTextWidth`. */
 export const BOLD_WIDTH_FACTOR = 1.07;
@@ -16,14 +16,14 @@ const TIMER_COLOUR = "#f7a440";
 const CROWN_COLOURS = { fill: "#f6bd2f", stroke: "#a86f00" };
 
 /**
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Tone} tone
  */
 export const toneColour = ({ theme }, tone) => (tone === "grey" ? theme.faint : theme[tone || "ink"]);
 
 /**
  * Returns the width of the box that a bold label needs.
- * @param {Paint} paint
+ * @param {{ em: number }} paint
  * @param {string} text
  */
 export const textWidth = ({ em }, text) => estimateTextWidth(text, em * BOLD_WIDTH_FACTOR) + 2 * LABEL_MARGIN * em;
@@ -36,13 +36,13 @@ export const emphasis = ({ isDimmed }) => (isDimmed ? { opacity: DIMMED_OPACITY,
 
 /**
  * Returns the dash pattern of an outline.
- * @param {Paint} paint
+ * @param {Pen} paint
  */
 export const dashes = ({ em }) => `${em * 0.25} ${em * 0.18}`;
 
 /**
  * Returns one line of text that fits into a box. Its length is explicit, so it also fits in a fallback font.
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {string} text
  * @param {Box} box
  * @param {{ fill: string, isBold?: boolean, align?: "left" | "centre" | "right" }} style
@@ -82,7 +82,7 @@ function ellipsize(text, fontSize, maxWidth) {
 
 /**
  * Returns a text on a rounded background in the colour of its tone.
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {TonedText} content
  * @param {Box} box
  */
@@ -93,14 +93,14 @@ export const badge = (paint, { text, tone }, box) => [
 
 /**
  * Returns a red line through a box. It is slanted, which keeps the text legible.
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Box} box
  */
 export const strikeThrough = ({ theme }, { x, y, width, height }) =>
   shape("path", { d: `M${x} ${y + height * 0.75}l${width} ${-height / 2}`, stroke: theme.bad });
 
 /**
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Point} centre
  */
 export function cross({ theme, em }, { x, y }) {
@@ -110,7 +110,7 @@ export function cross({ theme, em }, { x, y }) {
 }
 
 /**
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Point} centre
  * @param {string} fill
  */
@@ -125,7 +125,7 @@ export function heart({ em }, { x, y }, fill) {
 
 /**
  * Returns a stopwatch whose face is filled to a fraction.
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Box} box A square.
  * @param {number} fraction
  */
@@ -173,7 +173,7 @@ export function crown({ x, y, width, height }, attributes) {
 }
 
 /**
- * @param {Paint} paint
+ * @param {Pen} paint
  * @param {Point} centre
  * @param {string} fill
  */

@@ -48,6 +48,23 @@ export function estimateTextWidth(text, fontSize) {
 }
 
 /**
+ * Breaks a text at its spaces into lines of at most `width`.
+ * @param {string} text
+ * @param {number} width
+ * @param {number} fontSize
+ */
+export function wrapLines(text, width, fontSize) {
+  const [firstWord, ...words] = text.split(" ");
+  const lines = [firstWord];
+  for (const word of words) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (estimateTextWidth(longer, fontSize) <= width) lines[lines.length - 1] = longer;
+    else lines.push(word);
+  }
+  return lines;
+}
+
+/**
  * Describes an SVG element. Attributes and children that are null, undefined or false are omitted.
  * @param {Shape["tag"]} tag
  * @param {ShapeAttributes} [attributes]

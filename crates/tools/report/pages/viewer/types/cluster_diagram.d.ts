@@ -155,12 +155,16 @@ export interface ClusterLayout {
   clients: Map<number, DiagramRow>;
 }
 
-/** What the functions that paint a diagram share. */
-export interface Paint {
-  diagram: ClusterDiagram;
-  layout: ClusterLayout;
+/** The colours and the font size of a picture. */
+export interface Pen {
   theme: DiagramTheme;
   em: number;
+}
+
+/** What the functions that paint a diagram share. */
+export interface Paint extends Pen {
+  diagram: ClusterDiagram;
+  layout: ClusterLayout;
 }
 
 /** A cubic Bézier curve. */

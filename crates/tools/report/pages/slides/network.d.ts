@@ -1,0 +1,141 @@
+// Runs with traced requests, and their pictures. Times are in simulated ms, and parts are named by their indexes.
+
+import type { NetworkPart, SpanType } from "#json";
+import type { Slide } from "#slides/types.d.ts";
+import type { Curve, Pen } from "#viewer/types/cluster_diagram.d.ts";
+import type { Box, ShapeChildren } from "#viewer/types/dom.d.ts";
+
+export interface Period {
+  from: number;
+  until: number;
+}
+
+/** The class of a request. Its `style` selects a colour and a shape, which are the same in all runs of a lesson. */
+export interface RequestClass {
+  name: string;
+  style: number;
+}
+
+/** A phase of a request, a slot that is in use, or work whose client has left. */
+export interface Span extends Period {
+  type: SpanType;
+  role: "request" | "slot" | "abandoned";
+  requestClass: RequestClass;
+}
+
+export interface Request extends Period {
+  outcome: "served" | "failed" | "unfinished";
+  requestClass: RequestClass;
+  spans: Span[];
+}
+
+export interface Fault extends Period {
+  part: number;
+  /** The other end of the link that has the fault, or null if the part has it. */
+  to: number | null;
+  text: string;
+}
+
+export interface NetworkRun {
+  noun: string;
+  parts: NetworkPart[];
+  /** The types of the messages, in the order of their first use. */
+  routes: SpanType[];
+  faults: Fault[];
+  requests: Request[];
+  /** The spans that belong to no request. */
+  resources: Span[];
+}
+
+/** What one panel of a slide shows of its run: the selected requests, and the faults during the slide. */
+export interface Excerpt extends NetworkRun {
+  /** Whether each part is out of focus. */
+  isDimmed: boolean[];
+}
+
+/** One direction of a span between two parts. */
+export interface Message extends Period {
+  span: Span;
+  sender: number;
+  receiver: number;
+  label: string;
+}
+
+/** How the dot of a request looks. */
+export interface Marker {
+  requestClass: RequestClass;
+  state: "first" | "retry" | "abandoned";
+}
+
+export type TrayKind = "slots" | "waiting" | "working";
+
+/** The requests or slots that a part has in one state. */
+export interface Tray {
+  kind: TrayKind;
+  /** The number of slots, if that is limited. */
+  limit: number | null;
+  /** The count at which the tray is drawn full. Similar parts have the same one in all panels. */
+  scale: number;
+  spansAt(t: number): Span[];
+}
+
+export interface Link {
+  /** The part that starts the exchanges, and the other one. */
+  ends: [number, number];
+  /** The sorted times at which a request first used the link during the slide. */
+  uses: number[];
+  /** The links to similar parts from the same one, including this link. */
+  alternatives: Link[];
+  /** A sample of the messages, each with the period in which it is drawn. */
+  flightsAt(t: number): Message[];
+}
+
+/** The traffic of one panel, indexed by time. */
+export interface Traffic {
+  excerpt: Excerpt;
+  /** The trays of each part. */
+  trays: Tray[][];
+  links: Link[];
+  /** The sorted times at which requests ended during the slide. */
+  outcomes: { served: number[]; failed: number[] };
+  /** The markers that occur, by their text in the legend, and the time of their first use. */
+  markers: Map<string, { marker: Marker; since: number }>;
+}
+
+/** The box of a part, and the places of its contents. */
+export interface Card {
+  box: Box;
+  icon: Box | null;
+  name: { lines: string[]; box: Box; align: "left" | "centre" };
+  trays: { tray: Tray; box: Box; caption: Box | null }[];
+  /** The place for the label of a fault. */
+  badge: Box;
+}
+
+export interface FlowLayout {
+  fits: boolean;
+  cards: Card[];
+  /** The path of each link, from its first end to its second. */
+  paths: Curve[][];
+}
+
+export interface LegendEntry {
+  text: string;
+  /** The longest text that the entry will have, if that changes. */
+  widestText?: string;
+  paintSymbol(pen: Pen, box: Box): ShapeChildren;
+}
+
+/** The panels of a slide, laid out at one size. */
+export interface Arrangement {
+  /** False if a smaller font would show more. */
+  fits: boolean;
+  paint(pen: Pen, panel: number, t: number): ShapeChildren[];
+}
+
+/** A way to draw traced requests. */
+export interface View {
+  arrange(slide: Slide, area: Box, em: number): Arrangement;
+  /** Returns sentences that say what a panel shows. */
+  describe(slide: Slide, panel: number, t: number): string[];
+}

@@ -1,0 +1,264 @@
+// Lays out the contents of a part's box: its icon, its name, and its trays of requests with their counts.
+import { formatNumber, LINE } from "#slides/network_shapes.mjs";
+import { BOLD_WIDTH_FACTOR, textWidth } from "#viewer/cluster_shapes.mjs";
+import { wrapLines } from "#viewer/svg_tree.mjs";
+
+/** @import { Card, Tray } from "#slides/network.d.ts" */
+/** @import { Box } from "#viewer/types/dom.d.ts" */
+/** @typedef {{ name: string, trays: Tray[] }} Contents */
+/** @typedef {Omit<Card, "badge">} Interior */
+
+// Lengths are in multiples of the font size.
+const PADDING = 0.3;
+const SMALL_ICON = 1.15;
+const LARGE_ICON = 2.2;
+const TRAY_GAP = 0.25;
+const MIN_TRAY_HEIGHT = 1.1;
+const MAX_TRAY_HEIGHT = 4;
+const MIN_TRAY_WIDTH = 3.4;
+/** The area that a tray would like for each request. */
+const CELL_AREA = 0.9;
+/** Up to this many requests in progress are drawn at the front of the queue, and need no count. */
+const MAX_WORKERS = 2;
+
+/** The least height of a card, which then has one line. */
+export const MIN_CARD_HEIGHT = 1.3;
+const TWO_LINE_HEIGHT = 2.45;
+
+/**
+ * Returns the text below a tray.
+ * @param {Tray} tray
+ * @param {number} count
+ */
+export function captionOf({ kind, limit }, count) {
+  const number = formatNumber(count);
+  if (limit !== null) return `${number} of ${formatNumber(limit)} in\u00a0use`;
+  return `${number} ${{ slots: "in\u00a0use", waiting: "waiting", working: "in\u00a0progress" }[kind]}`;
+}
+
+/**
+ * Returns the lines of a bold text in a box of a width.
+ * @param {string} text
+ * @param {number} width
+ * @param {number} em
+ */
+export const wrapLabel = (text, width, em) => wrapLines(text, width - 0.2 * em, em * BOLD_WIDTH_FACTOR * 0.93);
+
+/** @param {Tray} tray */
+export const isWorkers = ({ kind, scale }) => kind === "working" && scale <= MAX_WORKERS;
+
+/** @param {Tray} tray */
+const widestCaption = (tray) => captionOf(tray, tray.scale);
+
+/** @param {number[]} numbers */
+export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+/**
+ * Returns the least width of a card that may be `height` high, and the width beyond which it gains nothing.
+ * @param {Contents} contents
+ * @param {number} height
+ * @param {number} em
+ */
+export function measureCard(contents, height, em) {
+  const { name, trays } = contents;
+  const captions = trays.filter((tray) => !isWorkers(tray)).map(widestCaption);
+  /** @param {string[]} texts */
+  const widest = (texts) => Math.max(3 * em, ...texts.map((text) => textWidth({ em }, text))) + 2 * PADDING * em;
+
+  const words = widest([name, ...captions].flatMap((text) => text.split(" ")));
+  const lines = widest([name, ...captions]);
+  const isBusy = trays.some(({ scale }) => scale > 8);
+  const ideal = Math.max(lines + SMALL_ICON * em, isBusy ? 12 * em : 0);
+
+  const least = [words, lines].find((width) => stackedHeights(contents, width, em).least <= height);
+  if (least) return { least, ideal };
+  if (trays.length === 0) return { least: lines, ideal };
+
+  const count = textWidth({ em }, formatNumber(trays[0].scale));
+  const tray = height < TWO_LINE_HEIGHT * em ? MIN_TRAY_WIDTH * em : 0;
+  return { least: widest([name]) + count + tray, ideal: 20 * em };
+}
+
+/**
+ * Returns the height of a card of a width, up to `maxHeight`.
+ * @param {Contents} contents
+ * @param {number} width
+ * @param {number} maxHeight
+ * @param {number} em
+ */
+export function cardHeight(contents, width, maxHeight, em) {
+  const { least, withoutIcon, ideal } = stackedHeights(contents, width, em);
+  const hasLargeIcon = least + LARGE_ICON * em <= maxHeight;
+  return Math.min(maxHeight, hasLargeIcon ? ideal : withoutIcon);
+}
+
+/**
+ * Returns the rows of a card whose trays are below each other. The workers are in the row of their queue.
+ * @param {Tray[]} trays
+ * @param {number} width
+ * @param {number} em
+ */
+function stackRows(trays, width, em) {
+  const queue = trays.find(({ kind }) => kind === "waiting");
+  const workers = queue && trays.find(isWorkers);
+  const inner = width - 2 * PADDING * em;
+
+  return trays
+    .filter((tray) => tray !== workers)
+    .map((tray) => {
+      const captionLines = isWorkers(tray) ? 0 : wrapLabel(widestCaption(tray), inner, em).length;
+      const wanted = (1.3 * tray.scale * CELL_AREA * em * em) / inner;
+      return {
+        trays: tray === queue && workers ? [queue, workers] : [tray],
+        captionHeight: (captionLines * 1.12 + TRAY_GAP) * em,
+        growth: Math.max(0.3 * em, Math.min(MAX_TRAY_HEIGHT * em, wanted) - MIN_TRAY_HEIGHT * em),
+      };
+    });
+}
+
+/**
+ * @param {Contents} contents
+ * @param {number} width
+ * @param {number} em
+ */
+function stackedHeights({ name, trays }, width, em) {
+  const rows = stackRows(trays, width, em);
+  const nameHeight = (wrapLabel(name, width - 2 * PADDING * em, em).length * 1.12 + 0.2) * em;
+  const least = 2 * PADDING * em + nameHeight + sum(rows.map((row) => MIN_TRAY_HEIGHT * em + row.captionHeight));
+  const withoutIcon = least + sum(rows.map(({ growth }) => growth));
+  return { nameHeight, least, withoutIcon, ideal: withoutIcon + LARGE_ICON * em };
+}
+
+/**
+ * Places the contents of a card: below each other if there is room, and otherwise on one or two lines.
+ * @param {Contents} contents
+ * @param {Box} box
+ * @param {number} em
+ * @returns {Interior}
+ */
+export function layoutCard(contents, box, em) {
+  const hasRoom = stackedHeights(contents, box.width, em).least <= box.height + 0.01;
+  return hasRoom ? layoutStacked(contents, box, em) : layoutCompact(contents, box, em);
+}
+
+/**
+ * @param {Contents} contents
+ * @param {Box} box
+ * @param {number} em
+ * @returns {Interior}
+ */
+function layoutStacked(contents, box, em) {
+  const { nameHeight, least, withoutIcon } = stackedHeights(contents, box.width, em);
+  const line = { x: box.x + PADDING * em, width: box.width - 2 * PADDING * em };
+  const iconHeight = least + LARGE_ICON * em <= box.height + 0.01 ? LARGE_ICON * em : 0;
+
+  let y = box.y + PADDING * em + iconHeight;
+  const heading = layoutHeading(contents.name, { ...line, y, height: nameHeight }, em, iconHeight > 0);
+  y += nameHeight;
+
+  const spare = box.height - least - iconHeight;
+  const trays = stackRows(contents.trays, box.width, em).flatMap((row) => {
+    const height = MIN_TRAY_HEIGHT * em + (row.growth * spare) / (withoutIcon - least);
+    const placed = layoutTrays(row.trays, { ...line, y, height }, em);
+    if (!isWorkers(row.trays[0])) placed[0].caption = { ...line, y: y + height, height: row.captionHeight };
+    y += height + row.captionHeight;
+    return placed;
+  });
+  return { box, ...heading, trays };
+}
+
+/**
+ * @param {string} name
+ * @param {Box} box
+ * @param {number} em
+ * @param {boolean} hasIconAbove
+ * @returns {Pick<Card, "icon" | "name">}
+ */
+function layoutHeading(name, box, em, hasIconAbove) {
+  const lines = wrapLabel(name, box.width, em);
+  if (hasIconAbove) {
+    const size = (LARGE_ICON - 0.2) * em;
+    const icon = { x: box.x + (box.width - size) / 2, y: box.y - size - 0.05 * em, width: size, height: size };
+    return { icon, name: { lines, box, align: "centre" } };
+  }
+
+  const slack = box.width - SMALL_ICON * em - textWidth({ em }, name);
+  if (slack < 0) return { icon: null, name: { lines, box, align: "centre" } };
+  return layoutIconAndName(name, { ...box, x: box.x + slack / 2, width: box.width - slack }, em);
+}
+
+/**
+ * Places a name on one line, after an icon if there is room for both.
+ * @param {string} name
+ * @param {Box} box
+ * @param {number} em
+ * @returns {Pick<Card, "icon" | "name">}
+ */
+export function layoutIconAndName(name, box, em) {
+  const size = SMALL_ICON * em;
+  if (box.width + 0.01 < size + textWidth({ em }, name))
+    return { icon: null, name: { lines: [name], box, align: "left" } };
+
+  const icon = { x: box.x, y: box.y + (box.height - size) / 2, width: size, height: size };
+  return { icon, name: { lines: [name], box: { ...box, x: box.x + size, width: box.width - size }, align: "left" } };
+}
+
+/**
+ * Only the first tray of a compact card has a count.
+ * @param {Contents} contents
+ * @param {Box} box
+ * @param {number} em
+ * @returns {Interior}
+ */
+function layoutCompact({ name, trays }, box, em) {
+  const inner = { ...box, x: box.x + PADDING * em, width: box.width - 2 * PADDING * em };
+  if (trays.length === 0) return { box, ...layoutIconAndName(name, inner, em), trays: [] };
+
+  const hasTwoLines = box.height >= TWO_LINE_HEIGHT * em;
+  const line = hasTwoLines ? { ...inner, y: inner.y + 0.1 * em, height: LINE * em } : inner;
+  const [first] = trays;
+
+  // The width goes first to the number, and then to the name, the words of the count and the icon.
+  const available = inner.width - (hasTwoLines ? 0 : MIN_TRAY_WIDTH * em);
+  const plainName = textWidth({ em }, name);
+  const fullCount = textWidth({ em }, widestCaption(first));
+  const number = textWidth({ em }, formatNumber(first.scale));
+  let countWidth = plainName + fullCount <= available ? fullCount : number;
+  if (isWorkers(first)) countWidth = 0;
+  const withIcon = plainName + SMALL_ICON * em;
+  const nameWidth = withIcon + countWidth <= available ? withIcon : Math.min(plainName, available - countWidth);
+
+  const area = hasTwoLines
+    ? { ...inner, y: line.y + line.height, height: box.height - line.height - 0.3 * em }
+    : {
+        x: inner.x + nameWidth,
+        y: inner.y + 0.15 * em,
+        width: inner.width - nameWidth - countWidth,
+        height: inner.height - 0.3 * em,
+      };
+  const placed = layoutTrays(trays, area, em);
+  if (countWidth > 0) placed[0].caption = { ...line, x: line.x + line.width - countWidth, width: countWidth };
+  return { box, ...layoutIconAndName(name, { ...line, width: Math.max(em, nameWidth) }, em), trays: placed };
+}
+
+/**
+ * Places trays beside each other.
+ * @param {Tray[]} trays
+ * @param {Box} area
+ * @param {number} em
+ * @returns {Card["trays"]}
+ */
+function layoutTrays(trays, area, em) {
+  const gaps = (trays.length - 1) * TRAY_GAP * em;
+  const workerSize = Math.min(area.height, 1.5 * em);
+  const workers = trays.length > 1 ? trays.find(isWorkers) : undefined;
+  const workersWidth = workers ? Math.min(area.width / 3, workers.scale * workerSize) : 0;
+  const otherWidth = (area.width - gaps - workersWidth) / (trays.length - (workers ? 1 : 0));
+
+  let x = area.x;
+  return trays.map((tray) => {
+    const box = { ...area, x, width: tray === workers ? workersWidth : otherWidth };
+    x += box.width + TRAY_GAP * em;
+    return { tray, box, caption: /** @type {Box | null} */ (null) };
+  });
+}

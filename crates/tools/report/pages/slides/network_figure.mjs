@@ -1,0 +1,64 @@
+// Shows one panel of a slide with traced requests in a page. The picture fills its element and follows the page's theme.
+import { describeNetwork, paintNetwork } from "#slides/network_picture.mjs";
+import { buildElement } from "#viewer/elements.mjs";
+import { renderShape, shape } from "#viewer/svg_tree.mjs";
+import { PAGE_THEME } from "#viewer/theme.mjs";
+
+/** @import { Playhead, Slide } from "#slides/types.d.ts" */
+
+const MIN_FONT_SIZE = 12;
+const MAX_FONT_SIZE = 18;
+/** The size of a panel that suits most runs, in multiples of the font size. */
+const TYPICAL_WIDTH = 29;
+const TYPICAL_HEIGHT = 19;
+
+/** The height follows from the width, unless the page sets `--figure-height`. */
+const STYLE = `position: relative; width: 100%; aspect-ratio: 3 / 2; height: var(--figure-height, auto);
+  min-height: 236px; max-height: var(--figure-height, 380px)`;
+
+/**
+ * Returns the size and the font sizes of a panel in a page.
+ * @param {number} width
+ * @param {number} height
+ */
+export function figureSize(width, height) {
+  const fitting = Math.floor(Math.min(width / TYPICAL_WIDTH, height / TYPICAL_HEIGHT));
+  const maxFontSize = Math.max(MIN_FONT_SIZE, Math.min(MAX_FONT_SIZE, fitting));
+  return { width, height, minFontSize: MIN_FONT_SIZE, maxFontSize };
+}
+
+/** A picture of traced requests in a page. Insert `element`, and call `show` for each frame. */
+export class NetworkFigure {
+  element = buildElement("div", { class: "network-figure", style: STYLE });
+  /** @type {Parameters<NetworkFigure["show"]> | null} */
+  #shown = null;
+
+  constructor() {
+    new ResizeObserver(() => this.#shown && this.show(...this.#shown)).observe(this.element);
+  }
+
+  /**
+   * @param {Slide} slide
+   * @param {number} panel
+   * @param {Playhead | null} playhead Null for the end of the slide, with its result.
+   */
+  show(slide, panel, playhead) {
+    this.#shown = [slide, panel, playhead];
+    const { clientWidth: width, clientHeight: height } = this.element;
+    // A hidden element is drawn when it gets a size.
+    if (!width || !height) return;
+
+    const { title } = slide.panels[panel];
+    const isPlaying = playhead?.speed > 0;
+    const description = isPlaying ? title : `${title}. ${describeNetwork(slide, panel, playhead)}`;
+    const attributes = { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": description };
+    const picture = paintNetwork(slide, panel, playhead, figureSize(width, height), PAGE_THEME);
+    renderShape(
+      this.#canvas,
+      shape("svg", { ...attributes, width: "100%", height: "100%", display: "block" }, picture),
+    );
+  }
+
+  /** Out of the flow of the page, so that the picture does not affect the size from which it is drawn. */
+  #canvas = this.element.appendChild(buildElement("div", { style: "position: absolute; inset: 0" }));
+}
