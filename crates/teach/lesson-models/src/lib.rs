@@ -15,8 +15,9 @@
 //! * `request_tracing`, [`traced_request`]: where each request spends its time.
 //! * [`simulation_helpers`]: servers and clients in the simulator.
 //! * `http`, `dns`, [`tls`], [`quic`]: protocols, built on hyper, hickory, rustls and quinn.
-//! * [`page_load`]: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
+//! * `page_load`: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
 //! * `tcp_log_tables`: TCP stack logs as tables.
+//! * `tcp_service`: a server and its requests over `tcp`.
 //! * `components`: a reusable client, load balancer, queue and request log.
 //! * `replication_helpers`: the testbed's own systems as variants.
 //! * [`raft_script`]: scripted runs for the lessons in `raft`.
@@ -29,7 +30,8 @@ mod http;
 pub mod model_description;
 pub mod model_trait;
 pub mod network_diagram;
-pub mod page_load;
+mod page_load;
+pub mod parameter_bounds;
 pub mod predictions;
 pub mod quic;
 pub mod raft_script;
@@ -38,6 +40,7 @@ mod request_tracing;
 pub mod simulation_helpers;
 mod tcp;
 mod tcp_log_tables;
+mod tcp_service;
 pub mod text_template;
 pub mod tls;
 pub mod traced_request;
@@ -54,10 +57,12 @@ pub mod latency_not_bandwidth;
 pub mod load_balancer;
 pub mod million_connections;
 pub mod one_region;
+pub mod one_request;
 pub mod pool_exhaustion;
 pub mod raft;
 pub mod retry_storm;
 pub mod split_brain;
+pub mod syn_backlog;
 pub mod tcp_or_udp;
 pub mod tcp_states;
 pub mod tls_handshake_storm;

@@ -26,6 +26,12 @@ struct NamedHost {
     start: ProcessFactory,
 }
 
+/// Two hosts with a delay of their own in each direction.
+struct Link {
+    ends: [String; 2],
+    latency: Duration,
+}
+
 /// The time scale of a simulation.
 #[derive(Clone, Copy)]
 pub struct Timing {
@@ -33,7 +39,7 @@ pub struct Timing {
     pub tick: Duration,
     /// The simulated length of the run.
     pub duration: Duration,
-    /// The one-way delay between any two hosts.
+    /// The one-way delay between any two hosts that have no link of their own.
     pub latency: Duration,
 }
 
@@ -43,6 +49,7 @@ pub struct SimulationBuilder {
     timing: Timing,
     faults: Vec<Fault>,
     hosts: Vec<NamedHost>,
+    links: Vec<Link>,
 }
 
 /// Returns the ID of the host with the given name.
@@ -63,6 +70,7 @@ impl SimulationBuilder {
             timing,
             faults: Vec::new(),
             hosts: Vec::new(),
+            links: Vec::new(),
         }
     }
 
@@ -81,6 +89,13 @@ impl SimulationBuilder {
             name: name.into(),
             start: Box::new(move |host| Box::pin(process(host))),
         });
+        self
+    }
+
+    /// Sets the one-way delay between two hosts.
+    pub(crate) fn with_link(mut self, first: &str, second: &str, latency: Duration) -> SimulationBuilder {
+        let ends = [first.into(), second.into()];
+        self.links.push(Link { ends, latency });
         self
     }
 
@@ -117,12 +132,17 @@ impl SimulationBuilder {
             latency,
         } = self.timing;
         let topology = self.topology();
+        let one_way = |from: HostId, to: HostId| {
+            let is_end = |link: &Link, host: HostId| link.ends.contains(&topology.host_names[host.index()]);
+            let link = self.links.iter().find(|link| is_end(link, from) && is_end(link, to));
+            link.map_or(latency, |link| link.latency)
+        };
         let config = sim::SimulationSpec {
             simulator: sim::SimulatorKind::Fast,
             seed: self.seed,
             tick,
             duration,
-            latency: sim::SimulationSpec::latency_matrix(&topology, |_, _| latency),
+            latency: sim::SimulationSpec::latency_matrix(&topology, one_way),
             baseline: MessageChaos::default(),
             crash_model: Default::default(),
             start_date: None,

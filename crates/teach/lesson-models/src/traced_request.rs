@@ -36,6 +36,8 @@ pub struct TracedSpan {
     pub kind: SpanKind,
     /// A description, such as `request to the server`.
     pub label: Arc<str>,
+    /// The step of the request to which the span belongs, such as `TLS handshake`. Empty if the model names none.
+    pub stage: Arc<str>,
     /// The location.
     pub route: Route,
     /// Whether an earlier attempt of the request has failed.

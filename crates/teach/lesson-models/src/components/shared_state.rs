@@ -166,6 +166,14 @@ impl<S: 'static> Deployment<S> {
         self
     }
 
+    /// Gives two hosts a one-way delay of their own.
+    pub(crate) fn link(self, first: &str, second: &str, latency_ms: u64) -> Self {
+        Deployment {
+            builder: self.builder.with_link(first, second, Duration::from_millis(latency_ms)),
+            ..self
+        }
+    }
+
     /// Runs the simulation, then computes the measurements and evidence.
     ///
     /// # Errors

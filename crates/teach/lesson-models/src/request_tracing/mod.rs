@@ -143,6 +143,22 @@ pub(crate) fn begin_retry() {
     }
 }
 
+/// Names the step to which the later spans of the current task's request belong. A waterfall has a row for each.
+pub(crate) fn begin_stage(stage: &str) {
+    if let Some(context) = current_context() {
+        TRACER.with_borrow_mut(|tracer| tracer.request_of(context.call).stage = intern(stage));
+    }
+}
+
+/// Runs `work` on `host` as a part of the request of `context`, for a protocol whose messages the model traces itself.
+pub(crate) async fn continue_request<F: Future>(host: &Host, context: Option<TraceContext>, work: F) -> F::Output {
+    let Some(outer) = context else {
+        return work.await;
+    };
+    let call = TRACER.with_borrow_mut(|tracer| tracer.open_call(outer.call, host.name()));
+    CONTEXT.scope(TraceContext { call }, work).await
+}
+
 /// Starts a new span in the current task's request.
 pub(crate) fn begin_span(host: &Host, kind: SpanKind, label: &str) {
     if let Some(context) = current_context() {
@@ -172,6 +188,22 @@ pub(crate) fn hold_slot(host: &Host, place: &str, label: &str) -> ResourceGuard 
     ResourceGuard::new(host, resource)
 }
 
+/// Records that a slot of `place` was in use during each of `periods`, for slots that a kernel holds on its own.
+pub(crate) fn record_slots(place: &str, kind: SpanKind, label: &str, periods: &[Range<ScenarioTime>]) {
+    let resources = periods.iter().map(|period| ResourceTrace {
+        start: SpanStart::new(period.start, kind, label, Route::At(intern(place))),
+        until: Some(period.end),
+        call: None,
+        is_abandoned: false,
+    });
+    TRACER.with_borrow_mut(|tracer| tracer.resources.extend(resources));
+}
+
+/// Returns the trace context of the call that arrived on `key`, for a handler that records all of its spans itself.
+pub(crate) fn find_call(key: &CallKey) -> Option<TraceContext> {
+    IN_FLIGHT.with_borrow(|calls| calls.get(key).map(|call| call.context))
+}
+
 impl TraceContext {
     /// Starts a span at `time`, which may be in the future if work is scheduled ahead.
     pub(crate) fn begin_span(self, time: ScenarioTime, kind: SpanKind, label: &str) {
@@ -181,6 +213,22 @@ impl TraceContext {
     /// Like [`TraceContext::begin_span`], but elsewhere than at the context's place.
     pub(crate) fn begin_span_on(self, route: Route, time: ScenarioTime, kind: SpanKind, label: &str) {
         self.record(SpanStart::new(time, kind, label, route));
+    }
+
+    /// Like [`TraceContext::begin_span_on`], but the span is shown even if it has zero length.
+    pub(crate) fn annotate_on(self, route: Route, time: ScenarioTime, kind: SpanKind, label: &str) {
+        self.record(SpanStart {
+            is_annotation: true,
+            ..SpanStart::new(time, kind, label, route)
+        });
+    }
+
+    /// Returns the start of the request's latest span.
+    pub(crate) fn current_span_start(self) -> ScenarioTime {
+        TRACER.with_borrow_mut(|tracer| {
+            let request = tracer.request_of(self.call);
+            request.span_starts.last().map_or(request.at, |start| start.time)
+        })
     }
 
     /// Records work that goes on, even if the caller stops waiting, until the guard is dropped.

@@ -31,6 +31,7 @@ pub(super) struct SpanStart {
     pub time: ScenarioTime,
     pub kind: SpanKind,
     pub label: Arc<str>,
+    pub stage: Arc<str>,
     pub route: Route,
     /// The propagation delay, or 0 if unknown. If the span lasts longer, the excess is attributed to packet loss.
     pub min_delay: Duration,
@@ -45,6 +46,7 @@ impl SpanStart {
             time,
             kind,
             label: intern(label),
+            stage: Arc::default(),
             route,
             min_delay: Duration::ZERO,
             is_annotation: false,
@@ -56,6 +58,7 @@ impl SpanStart {
         TracedSpan {
             kind: self.kind,
             label: self.label,
+            stage: self.stage,
             route: self.route,
             is_retry: self.is_retry,
             from: self.time,
@@ -105,6 +108,8 @@ pub(super) struct RequestTrace {
     pub ended: Option<ScenarioTime>,
     pub served: Option<bool>,
     pub is_retrying: bool,
+    /// The stage of the spans that are recorded from now on.
+    pub stage: Arc<str>,
     pub span_starts: Vec<SpanStart>,
 }
 
@@ -195,6 +200,7 @@ impl Tracer {
         }
         let request = self.request_of(call);
         start.is_retry = request.is_retrying;
+        start.stage = request.stage.clone();
 
         // Spans that were scheduled for later no longer happen.
         while request.span_starts.pop_if(|last| last.time > start.time).is_some() {}

@@ -13,18 +13,23 @@
 //! * [`segment`]: segment headers.
 //! * `state_machine`: one connection.
 //! * [`stack`]: all connections of a host.
-//! * [`events`]: errors, events and counters.
+//! * [`events`]: errors and events.
 //! * [`TcpHandle`]: the asynchronous interface to a host's stack.
+//! * `async_io`: a connection as a tokio stream.
+//! * `capture`: the packets on the links, and the spans of the requests that wait for them.
 
+mod async_io;
+mod capture;
 pub(crate) mod events;
 pub(crate) mod segment;
 pub(crate) mod settings;
 pub(crate) mod stack;
 mod state_machine;
 
+pub(crate) use capture::{Hop, PacketCapture};
 pub(crate) use events::TcpError;
 pub(crate) use settings::{KeepAlive, TcpSettings};
-pub(crate) use state_machine::State;
+pub(crate) use state_machine::{MTU, State};
 
 use events::SocketId;
 use schism_sim::host::{Host, SimStateAccess};
@@ -42,14 +47,11 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The datagram port that carries the packets. The value is TCP's IP protocol number.
-const CARRIER_PORT: u16 = 6;
+pub(crate) const CARRIER_PORT: u16 = 6;
 
 /// The initial and minimum retransmission timeout (RFC 6298, sections 2.1 and 2.4; smoltcp's `RTTE_INITIAL_RTO` and
 /// `RTTE_MIN_RTO`). It doubles with each retransmission.
 pub(crate) const RTO: Duration = Duration::from_secs(1);
-
-/// The delayed-ACK timeout (smoltcp's `ACK_DELAY_DEFAULT`).
-pub(crate) const ACK_DELAY: Duration = Duration::from_millis(10);
 
 /// The number of duplicate ACKs that triggers a fast retransmit (RFC 5681, section 3.2).
 pub(crate) const DUPLICATE_ACKS: u32 = 3;
@@ -63,6 +65,8 @@ pub(crate) struct TcpHandle {
 struct SharedStack {
     host: Host,
     socket: datagram_socket::DatagramSocket,
+    gateway: Option<HostId>,
+    capture: Option<PacketCapture>,
     stack: RefCell<TcpStack>,
     /// Notified when the next timer moves to an earlier time.
     timer_changed: Notify,
@@ -81,6 +85,8 @@ impl TcpHandle {
         let shared = SharedStack {
             host: host.clone(),
             socket: host.bind_datagram_socket(Some(CARRIER_PORT))?,
+            gateway: settings.gateway,
+            capture: settings.capture.clone(),
             stack: RefCell::new(TcpStack::new(host_address(host.id()), settings, host.random())),
             timer_changed: Notify::new(),
             incoming: Notify::new(),
@@ -114,11 +120,18 @@ impl TcpHandle {
 
             tokio::select! {
                 biased;
-                datagram = socket.receive() => self.with_stack(|stack, now| stack.receive(now, &datagram.bytes)),
+                datagram = socket.receive() => self.receive(&datagram.bytes),
                 () = timer_changed.notified() => {}
                 () = due => self.with_stack(TcpStack::poll),
             }
         }
+    }
+
+    fn receive(&self, packet: &[u8]) {
+        if let Some(capture) = &self.shared.capture {
+            capture.record_arrival(&self.shared.host, packet);
+        }
+        self.with_stack(|stack, now| stack.receive(now, packet));
     }
 
     /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
@@ -134,7 +147,11 @@ impl TcpHandle {
         drop(stack);
 
         for (to, packet) in outgoing {
-            shared.socket.send(&packet, (host_at_address(to), CARRIER_PORT));
+            let next_hop = shared.gateway.unwrap_or(host_at_address(to));
+            if let Some(capture) = &shared.capture {
+                capture.record_departure(&shared.host, next_hop, &packet);
+            }
+            shared.socket.send(&packet, (next_hop, CARRIER_PORT));
         }
 
         // `run` sleeps until the old timer, so it must be woken if the new one is earlier.

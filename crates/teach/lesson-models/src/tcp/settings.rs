@@ -1,5 +1,7 @@
 //! The settings of a host's TCP stack.
 
+use super::capture::PacketCapture;
+use schism_trace::HostId;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -29,6 +31,10 @@ pub(crate) struct TcpSettings {
     pub buffer_bytes: usize,
     /// Whether events are recorded in the stack's log.
     pub is_logged: bool,
+    /// The router to which all packets are sent, unless they go directly to their destination.
+    pub gateway: Option<HostId>,
+    /// The capture to which the host adds the packets that it sends and receives.
+    pub capture: Option<PacketCapture>,
 }
 
 impl Default for TcpSettings {
@@ -45,6 +51,8 @@ impl Default for TcpSettings {
             no_delay: false,
             buffer_bytes: 65_535,
             is_logged: false,
+            gateway: None,
+            capture: None,
         }
     }
 }

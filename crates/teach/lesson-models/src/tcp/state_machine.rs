@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(crate) use smoltcp::socket::tcp::State;
 
 /// The Ethernet MTU in bytes.
-const MTU: usize = 1500;
+pub(crate) const MTU: usize = 1500;
 /// The subnet prefix length. All hosts are on one subnet.
 const PREFIX_LEN: u8 = 8;
 

@@ -24,7 +24,7 @@ macro_rules! lessons {
         }),*];
 
         impl BuiltinLesson {
-            /// Parses and validates the parameters of this lesson's model.
+            /// Parses the parameters of this lesson's model.
             // This is not a field, because rustc compiles all code to which a static refers, even if nothing uses the
             // static. The executable of the unit tests would then contain every lesson.
             pub(super) fn parse_model(
@@ -50,8 +50,10 @@ lessons! {
     "raft-replication": raft::RaftReplication;
     "raft-log-repair": raft::RaftLogRepair;
     "raft-figure-8": raft::RaftFigure8;
+    "one-request": one_request::OneRequest;
     "latency-not-bandwidth": latency_not_bandwidth::LatencyNotBandwidth;
     "tcp-states": tcp_states::TcpStates;
+    "syn-backlog": syn_backlog::SynBacklog;
     "connection-storm": connection_storm::ConnectionStorm;
     "tcp-or-udp": tcp_or_udp::TcpOrUdp;
     "head-of-line": head_of_line::HeadOfLine;

@@ -68,6 +68,8 @@ struct SpanType {
     #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     kind: SpanKind,
     label: String,
+    /// The step of the request, or empty if the lesson names none.
+    stage: String,
     /// Indexes of parts, which are equal unless the span is a message between two of them.
     from: usize,
     to: usize,
@@ -247,6 +249,7 @@ impl<'a> SpanTypes<'a> {
         let (index, _) = self.types.insert_full(SpanType {
             kind: span.kind,
             label: span.label.to_string(),
+            stage: span.stage.to_string(),
             from,
             to,
             is_round_trip: matches!(span.route, Route::RoundTrip(..)),

@@ -122,8 +122,9 @@ impl NetworkPresentation<'_> {
             });
         }
 
-        let first_start = selected.iter().map(|request| request.at).min();
-        let last_end = selected.iter().map(|request| request.known_until()).max();
+        let periods = find_periods(&selected, &picture.stages)?;
+        let first_start = periods.iter().map(|period| period.start).min();
+        let last_end = periods.iter().map(|period| period.end).max();
         let (Some(from), Some(until)) = (from.or(first_start), until.or(last_end)) else {
             let help = "set `picture.from_s` and `picture.until_s`, or select requests with `picture.requests`";
             return Err(SlideError::new("it has no period", help));
@@ -184,6 +185,23 @@ impl NetworkPresentation<'_> {
         }
         Ok(encoded)
     }
+}
+
+/// Returns the periods that `requests` spend in `stages`, or their whole periods if no stage is named.
+fn find_periods(requests: &[&TracedRequest], stages: &[String]) -> Result<Vec<Range<ScenarioTime>>, SlideError> {
+    if stages.is_empty() {
+        let periods = requests.iter().map(|request| request.at..request.known_until());
+        return Ok(periods.collect());
+    }
+
+    let spans = requests.iter().flat_map(|request| &request.spans);
+    let known: BTreeSet<&str> = spans.clone().map(|span| &*span.stage).collect();
+    for stage in stages {
+        find_name("stage", stage, &known)?;
+    }
+
+    let in_stages = spans.filter(|span| stages.iter().any(|stage| **stage == *span.stage));
+    Ok(in_stages.map(|span| span.from..span.until).collect())
 }
 
 /// Returns the indexes of the requests that `picture` selects among those offered between `from` and `until`, or `None`

@@ -30,6 +30,8 @@ pub struct LessonPicture {
     pub requests: Option<String>,
     /// Selects at most this many requests.
     pub count: Option<usize>,
+    /// Plays only from the first of these stages of the selected requests to the last.
+    pub stages: Vec<String>,
     /// The claim whose measurement is shown with each run.
     pub result: Option<String>,
 }
