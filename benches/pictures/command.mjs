@@ -14,11 +14,11 @@ export function runSchism(args, { exitCode = 0 } = {}) {
   if (status !== exitCode) throw new Error(`\`schism ${args.join(" ")}\` exited with ${status} instead of ${exitCode}`);
 }
 
-/** Like `runSchism`, but adds `--html` and returns the data of that page. */
-export function runForPage(args, { exitCode = 0 } = {}) {
+/** Like `runSchism`, but adds the option that writes a page, and returns the data of that page. */
+export function runForPage(args, { exitCode = 0, pageOption = "--html" } = {}) {
   fs.mkdirSync(pagesDir, { recursive: true });
   fs.rmSync(pagePath("picture"), { force: true });
 
-  runSchism([...args, "--html", pagePath("picture")], { exitCode });
+  runSchism([...args, pageOption, pagePath("picture")], { exitCode });
   return readPageData("picture");
 }

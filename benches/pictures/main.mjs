@@ -2,12 +2,18 @@
 import fs from "node:fs";
 import path from "node:path";
 import { drawFirstClass } from "./first_class.mjs";
+import { drawLessons } from "./lessons.mjs";
 import { drawResults } from "./results.mjs";
 import { drawShrinking } from "./shrinking.mjs";
 
 /** Each function returns a map from paths to contents. A group owns the directory of its name in docs/images. */
 const GROUPS = new Map(
-  Object.entries({ "first-class": drawFirstClass, shrinking: drawShrinking, results: drawResults }),
+  Object.entries({
+    "first-class": drawFirstClass,
+    lessons: drawLessons,
+    shrinking: drawShrinking,
+    results: drawResults,
+  }),
 );
 const EXIT_USAGE = 64;
 

@@ -15,6 +15,14 @@ export const LESSONS_WITH_SLIDES = [
   "raft-figure-8",
 ];
 
+const lessonsDir = path.resolve(import.meta.dirname, "../../../teach/lessons/lessons");
+
+/** The lessons whose slides show traced requests. */
+export const NETWORK_LESSONS = fs
+  .readdirSync(lessonsDir)
+  .filter((file) => /^\[+lesson\.network/m.test(fs.readFileSync(path.join(lessonsDir, file), "utf8")))
+  .map((file) => path.basename(file, ".toml"));
+
 /** Returns the path of a generated page. */
 export const pagePath = (name) => path.join(pagesDir, `${name}.html`);
 

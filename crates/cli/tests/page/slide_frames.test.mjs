@@ -1,11 +1,11 @@
-// Tests of the frames of the first class. They need no browser.
+// Tests of the frames of the first class and of the lessons. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { drawFrame } from "#slides/frame.mjs";
 import { paceSlide } from "#slides/pacing.mjs";
 import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
-import { LESSONS_WITH_SLIDES, readPageData } from "./pages.mjs";
+import { LESSONS_WITH_SLIDES, NETWORK_LESSONS, readPageData } from "./pages.mjs";
 
 const MAX_WORDS = 60;
 
@@ -26,7 +26,8 @@ test("a frame does not depend on the result until its slide has stopped", () => 
 
 const textsOf = (content) => (typeof content === "string" ? [content] : content.children.flatMap(textsOf));
 
-for (const name of ["first-class", ...LESSONS_WITH_SLIDES.map((lesson) => `lesson-${lesson}`)]) {
+const lessons = [...LESSONS_WITH_SLIDES, ...NETWORK_LESSONS];
+for (const name of ["first-class", ...lessons.map((lesson) => `lesson-${lesson}`)]) {
   test(`no frame of ${name} has more than ${MAX_WORDS} words, labels included`, async () => {
     for (const step of (await decodeSlides(readPageData(name))).flatMap(stepsOf)) {
       // The numbers in a table of logs are not read as words.

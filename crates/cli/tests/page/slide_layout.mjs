@@ -1,7 +1,7 @@
 // The requirements on the layout of a projected slide.
 
-/** Returns the layout problems of the current frame. Runs in the page. */
-export function findLayoutProblems() {
+/** Returns the layout problems of the current frame. `minFontSize` is a fraction of its height. Runs in the page. */
+export function findLayoutProblems(minFontSize = 0.03) {
   const problems = [];
   const { scrollWidth, scrollHeight } = document.documentElement;
   if (scrollWidth > innerWidth || scrollHeight > innerHeight) problems.push("the page scrolls");
@@ -10,7 +10,7 @@ export function findLayoutProblems() {
   for (const element of document.querySelectorAll("text")) {
     const text = element.textContent;
     const size = Number.parseFloat(getComputedStyle(element).fontSize) * element.getScreenCTM().a;
-    if (size < 0.03 * innerHeight) problems.push(`too small: ${text}`);
+    if (size < minFontSize * innerHeight) problems.push(`too small: ${text}`);
 
     const box = element.getBoundingClientRect();
     const isOutside = box.left < 0 || box.top < 0 || box.right > innerWidth || box.bottom > innerHeight;

@@ -7,13 +7,16 @@ import { decodeSlides, stepsOf } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
 import { accessibilityViolations, launchBrowser, launchFirefox, openFile, waitUntil } from "./browser.mjs";
 import { findMissingReferences } from "./named_parts.mjs";
-import { LESSONS_WITH_SLIDES, pagePath, readPageData } from "./pages.mjs";
+import { LESSONS_WITH_SLIDES, NETWORK_LESSONS, pagePath, readPageData } from "./pages.mjs";
 import { findLayoutProblems } from "./slide_layout.mjs";
 
 const PROJECTORS = [
   { width: 1280, height: 720 },
   { width: 1920, height: 1080 },
 ];
+
+/** Just under 18 px of 720. */
+const MIN_NETWORK_FONT_SIZE = 0.0249;
 
 const slides = await decodeSlides(readPageData("first-class"));
 
@@ -32,9 +35,10 @@ const announcementOf = (page) => page.evaluate(() => document.querySelector("[ro
 async function checkEveryStep(page, shownSlides) {
   for (const step of shownSlides.flatMap(stepsOf)) {
     assert.equal(await announcementOf(page), describeStep(step));
-    assert.deepEqual(await page.evaluate(findLayoutProblems), [], await fragmentOf(page));
-    // A question may name what has yet to happen, and the title slide has no picture.
-    if (step.phase === "result" && step.slide.panels.length) {
+    const minFontSize = step.slide.network ? MIN_NETWORK_FONT_SIZE : undefined;
+    assert.deepEqual(await page.evaluate(findLayoutProblems, minFontSize), [], await fragmentOf(page));
+    // A question may name what has yet to happen, and only a cluster has the parts that a text can name.
+    if (step.phase === "result" && step.slide.panels.some(({ run }) => run)) {
       const { heading, question, text } = step.slide;
       const missing = await page.evaluate(findMissingReferences, question ? text : `${heading}. ${text}`);
       assert.deepEqual(missing, [], await fragmentOf(page));
@@ -51,7 +55,7 @@ test("Chromium: one key reaches every step, which is announced, fits on a projec
   }
 });
 
-for (const lesson of LESSONS_WITH_SLIDES) {
+for (const lesson of [...LESSONS_WITH_SLIDES, ...NETWORK_LESSONS]) {
   test(`every step of the lesson ${lesson} is announced, fits on a projector and shows what it names`, async () => {
     const name = `lesson-${lesson}`;
     const { page, errors } = await openFile(browser, pagePath(name), {

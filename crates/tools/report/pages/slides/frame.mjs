@@ -15,7 +15,7 @@ export const HEIGHT = 720;
 /** Just over 3 % of the height, which the back of a room can read. */
 const MIN_FONT_SIZE = 22;
 /** A crowded picture of traced requests may use a smaller font rather than leave something out. */
-const MIN_NETWORK_FONT_SIZE = 18;
+const NETWORK_FONT_SIZES = { min: 18, usual: MIN_FONT_SIZE, max: 28 };
 const LINE_HEIGHT = 1.18;
 
 const MARGIN = 40;
@@ -143,10 +143,7 @@ export function drawPanels(slide, playhead) {
  * @param {{ width: number, height: number }} size
  */
 function drawPicture(slide, panel, playhead, size) {
-  if (slide.network) {
-    const fontSizes = { minFontSize: MIN_NETWORK_FONT_SIZE, maxFontSize: MIN_FONT_SIZE };
-    return paintNetwork(slide, panel, playhead, { ...size, ...fontSizes }, THEME);
-  }
+  if (slide.network) return paintNetwork(slide, panel, playhead, { ...size, fontSizes: NETWORK_FONT_SIZES }, THEME);
 
   const diagram = diagramOf(slide, slide.panels[panel].run, playhead ?? { t: slide.until, speed: 0 });
   return paintCluster(diagram, layoutCluster(diagram, { ...size, minFontSize: MIN_FONT_SIZE }), THEME);

@@ -3,7 +3,7 @@
 import type { NetworkPart, SpanType } from "#json";
 import type { Slide } from "#slides/types.d.ts";
 import type { Curve, Pen } from "#viewer/types/cluster_diagram.d.ts";
-import type { Box, ShapeChildren } from "#viewer/types/dom.d.ts";
+import type { Box, Point, ShapeChildren } from "#viewer/types/dom.d.ts";
 
 export interface Period {
   from: number;
@@ -16,10 +16,11 @@ export interface RequestClass {
   style: number;
 }
 
-/** A phase of a request, a slot that is in use, or work whose client has left. */
+/** A phase of a request, a slot that is in use, or work whose client has left. An `error` is a message
+ * with which a request learns that it has failed. */
 export interface Span extends Period {
   type: SpanType;
-  role: "request" | "slot" | "abandoned";
+  role: "request" | "error" | "slot" | "abandoned";
   requestClass: RequestClass;
 }
 
@@ -64,7 +65,12 @@ export interface Message extends Period {
 /** How the dot of a request looks. */
 export interface Marker {
   requestClass: RequestClass;
-  state: "first" | "retry" | "abandoned";
+  state: "first" | "retry" | "abandoned" | "error";
+}
+
+export interface Dot {
+  marker: Marker;
+  centre: Point;
 }
 
 export type TrayKind = "slots" | "waiting" | "working";
@@ -107,16 +113,25 @@ export interface Card {
   box: Box;
   icon: Box | null;
   name: { lines: string[]; box: Box; align: "left" | "centre" };
-  trays: { tray: Tray; box: Box; caption: Box | null }[];
+  /** A caption without lines has room only for its number. */
+  trays: { tray: Tray; box: Box; caption: { box: Box; lineCount: number } | null }[];
   /** The place for the label of a fault. */
   badge: Box;
 }
 
-export interface FlowLayout {
-  fits: boolean;
+export interface FlowLayout extends Fit {
   cards: Card[];
   /** The path of each link, from its first end to its second. */
   paths: Curve[][];
+}
+
+/** What the functions that paint one panel of the flow view at time `t` share. */
+export interface FlowFrame {
+  slide: Period;
+  traffic: Traffic;
+  layout: FlowLayout;
+  area: Box;
+  t: number;
 }
 
 export interface LegendEntry {
@@ -126,10 +141,16 @@ export interface LegendEntry {
   paintSymbol(pen: Pen, box: Box): ShapeChildren;
 }
 
-/** The panels of a slide, laid out at one size. */
-export interface Arrangement {
-  /** False if a smaller font would show more. */
+/** How well a layout suits its font size. */
+export interface Fit {
+  /** False if something is cut off or left out that a smaller font would show. */
   fits: boolean;
+  /** Whether nothing has its compact form. Only then is a font larger than the usual one. */
+  isRoomy: boolean;
+}
+
+/** The panels of a slide, laid out at one size. */
+export interface Arrangement extends Fit {
   paint(pen: Pen, panel: number, t: number): ShapeChildren[];
 }
 

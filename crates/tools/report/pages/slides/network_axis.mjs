@@ -60,7 +60,12 @@ export function paintAxis(pen, chart, { period, origin, faults, t }) {
   const candidates = [
     clock,
     ...bands.map(({ text, x, width }) => ({ text, x: x + width / 2, fill: theme.bad, isBold: true })),
-    { text: format(period.from - origin), x: chart.x, fill: theme.faint, isBold: false },
+    {
+      text: period.from > origin ? `${format(period.from - origin)} ${unit}` : "0",
+      x: chart.x,
+      fill: theme.faint,
+      isBold: false,
+    },
   ];
   /** @type {Box[]} */
   const taken = [];

@@ -3,9 +3,10 @@ import { formatNumber, LINE } from "#slides/network_shapes.mjs";
 import { BOLD_WIDTH_FACTOR, textWidth } from "#viewer/cluster_shapes.mjs";
 import { wrapLines } from "#viewer/svg_tree.mjs";
 
+/** @import { PartKind } from "#json" */
 /** @import { Card, Tray } from "#slides/network.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @typedef {{ name: string, trays: Tray[] }} Contents */
+/** @typedef {{ name: string, kind: PartKind, trays: Tray[] }} Contents */
 /** @typedef {Omit<Card, "badge">} Interior */
 
 // Lengths are in multiples of the font size.
@@ -17,7 +18,8 @@ const MIN_TRAY_HEIGHT = 1.1;
 const MAX_TRAY_HEIGHT = 4;
 const MIN_TRAY_WIDTH = 3.4;
 /** The area that a tray would like for each request. */
-const CELL_AREA = 0.9;
+const CELL_AREA = 1.2;
+const QUEUE_ROOM = 30;
 /** Up to this many requests in progress are drawn at the front of the queue, and need no count. */
 const MAX_WORKERS = 2;
 
@@ -50,6 +52,14 @@ export const isWorkers = ({ kind, scale }) => kind === "working" && scale <= MAX
 /** @param {Tray} tray */
 const widestCaption = (tray) => captionOf(tray, tray.scale);
 
+/**
+ * Returns the number of requests for which a tray would like room. The size of a queue does not depend on the run,
+ * because it would give away whether the queue fills.
+ * @param {Contents} contents
+ * @param {Tray} tray
+ */
+const roomFor = ({ kind }, tray) => (tray.kind === "waiting" && kind !== "clients" ? QUEUE_ROOM : tray.scale);
+
 /** @param {number[]} numbers */
 export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
 
@@ -67,7 +77,7 @@ export function measureCard(contents, height, em) {
 
   const words = widest([name, ...captions].flatMap((text) => text.split(" ")));
   const lines = widest([name, ...captions]);
-  const isBusy = trays.some(({ scale }) => scale > 8);
+  const isBusy = trays.some((tray) => roomFor(contents, tray) > 8);
   const ideal = Math.max(lines + SMALL_ICON * em, isBusy ? 12 * em : 0);
 
   const least = [words, lines].find((width) => stackedHeights(contents, width, em).least <= height);
@@ -87,18 +97,18 @@ export function measureCard(contents, height, em) {
  * @param {number} em
  */
 export function cardHeight(contents, width, maxHeight, em) {
-  const { least, withoutIcon, ideal } = stackedHeights(contents, width, em);
-  const hasLargeIcon = least + LARGE_ICON * em <= maxHeight;
-  return Math.min(maxHeight, hasLargeIcon ? ideal : withoutIcon);
+  const { leastWithIcon, withoutIcon, ideal } = stackedHeights(contents, width, em);
+  return Math.min(maxHeight, leastWithIcon <= maxHeight ? ideal : withoutIcon);
 }
 
 /**
  * Returns the rows of a card whose trays are below each other. The workers are in the row of their queue.
- * @param {Tray[]} trays
+ * @param {Contents} contents
  * @param {number} width
  * @param {number} em
  */
-function stackRows(trays, width, em) {
+function stackRows(contents, width, em) {
+  const { trays } = contents;
   const queue = trays.find(({ kind }) => kind === "waiting");
   const workers = queue && trays.find(isWorkers);
   const inner = width - 2 * PADDING * em;
@@ -107,9 +117,10 @@ function stackRows(trays, width, em) {
     .filter((tray) => tray !== workers)
     .map((tray) => {
       const captionLines = isWorkers(tray) ? 0 : wrapLabel(widestCaption(tray), inner, em).length;
-      const wanted = (1.3 * tray.scale * CELL_AREA * em * em) / inner;
+      const wanted = (roomFor(contents, tray) * CELL_AREA * em * em) / inner;
       return {
         trays: tray === queue && workers ? [queue, workers] : [tray],
+        captionLines,
         captionHeight: (captionLines * 1.12 + TRAY_GAP) * em,
         growth: Math.max(0.3 * em, Math.min(MAX_TRAY_HEIGHT * em, wanted) - MIN_TRAY_HEIGHT * em),
       };
@@ -121,12 +132,14 @@ function stackRows(trays, width, em) {
  * @param {number} width
  * @param {number} em
  */
-function stackedHeights({ name, trays }, width, em) {
-  const rows = stackRows(trays, width, em);
-  const nameHeight = (wrapLabel(name, width - 2 * PADDING * em, em).length * 1.12 + 0.2) * em;
+function stackedHeights(contents, width, em) {
+  const rows = stackRows(contents, width, em);
+  const nameHeight = (wrapLabel(contents.name, width - 2 * PADDING * em, em).length * 1.12 + 0.2) * em;
   const least = 2 * PADDING * em + nameHeight + sum(rows.map((row) => MIN_TRAY_HEIGHT * em + row.captionHeight));
   const withoutIcon = least + sum(rows.map(({ growth }) => growth));
-  return { nameHeight, least, withoutIcon, ideal: withoutIcon + LARGE_ICON * em };
+  // The trays matter more than a large icon.
+  const leastWithIcon = least + 0.6 * (withoutIcon - least) + LARGE_ICON * em;
+  return { nameHeight, least, withoutIcon, leastWithIcon, ideal: withoutIcon + LARGE_ICON * em };
 }
 
 /**
@@ -148,19 +161,22 @@ export function layoutCard(contents, box, em) {
  * @returns {Interior}
  */
 function layoutStacked(contents, box, em) {
-  const { nameHeight, least, withoutIcon } = stackedHeights(contents, box.width, em);
+  const { nameHeight, least, withoutIcon, leastWithIcon } = stackedHeights(contents, box.width, em);
   const line = { x: box.x + PADDING * em, width: box.width - 2 * PADDING * em };
-  const iconHeight = least + LARGE_ICON * em <= box.height + 0.01 ? LARGE_ICON * em : 0;
+  const iconHeight = leastWithIcon <= box.height + 0.01 ? LARGE_ICON * em : 0;
 
   let y = box.y + PADDING * em + iconHeight;
   const heading = layoutHeading(contents.name, { ...line, y, height: nameHeight }, em, iconHeight > 0);
   y += nameHeight;
 
   const spare = box.height - least - iconHeight;
-  const trays = stackRows(contents.trays, box.width, em).flatMap((row) => {
+  const trays = stackRows(contents, box.width, em).flatMap((row) => {
     const height = MIN_TRAY_HEIGHT * em + (row.growth * spare) / (withoutIcon - least);
     const placed = layoutTrays(row.trays, { ...line, y, height }, em);
-    if (!isWorkers(row.trays[0])) placed[0].caption = { ...line, y: y + height, height: row.captionHeight };
+    if (!isWorkers(row.trays[0])) {
+      const captionBox = { ...line, y: y + height, height: row.captionHeight };
+      placed[0].caption = { box: captionBox, lineCount: row.captionLines };
+    }
     y += height + row.captionHeight;
     return placed;
   });
@@ -237,7 +253,10 @@ function layoutCompact({ name, trays }, box, em) {
         height: inner.height - 0.3 * em,
       };
   const placed = layoutTrays(trays, area, em);
-  if (countWidth > 0) placed[0].caption = { ...line, x: line.x + line.width - countWidth, width: countWidth };
+  if (countWidth > 0) {
+    const captionBox = { ...line, x: line.x + line.width - countWidth, width: countWidth };
+    placed[0].caption = { box: captionBox, lineCount: countWidth === fullCount ? 1 : 0 };
+  }
   return { box, ...layoutIconAndName(name, { ...line, width: Math.max(em, nameWidth) }, em), trays: placed };
 }
 
@@ -259,6 +278,6 @@ function layoutTrays(trays, area, em) {
   return trays.map((tray) => {
     const box = { ...area, x, width: tray === workers ? workersWidth : otherWidth };
     x += box.width + TRAY_GAP * em;
-    return { tray, box, caption: /** @type {Box | null} */ (null) };
+    return { tray, box, caption: /** @type {Card["trays"][number]["caption"]} */ (null) };
   });
 }

@@ -7,7 +7,7 @@ import { PAGE_THEME } from "#viewer/theme.mjs";
 /** @import { Playhead, Slide } from "#slides/types.d.ts" */
 
 const MIN_FONT_SIZE = 12;
-const MAX_FONT_SIZE = 18;
+const MAX_FONT_SIZE = 20;
 /** The size of a panel that suits most runs, in multiples of the font size. */
 const TYPICAL_WIDTH = 29;
 const TYPICAL_HEIGHT = 19;
@@ -23,13 +23,15 @@ const STYLE = `position: relative; width: 100%; aspect-ratio: 3 / 2; height: var
  */
 export function figureSize(width, height) {
   const fitting = Math.floor(Math.min(width / TYPICAL_WIDTH, height / TYPICAL_HEIGHT));
-  const maxFontSize = Math.max(MIN_FONT_SIZE, Math.min(MAX_FONT_SIZE, fitting));
-  return { width, height, minFontSize: MIN_FONT_SIZE, maxFontSize };
+  const usual = Math.max(MIN_FONT_SIZE, Math.min(MAX_FONT_SIZE, fitting));
+  return { width, height, fontSizes: { min: MIN_FONT_SIZE, usual, max: MAX_FONT_SIZE } };
 }
 
 /** A picture of traced requests in a page. Insert `element`, and call `show` for each frame. */
 export class NetworkFigure {
-  element = buildElement("div", { class: "network-figure", style: STYLE });
+  /** Out of the flow of the page, so that the picture does not affect the size from which it is drawn. */
+  #canvas = buildElement("div", { style: "position: absolute; inset: 0" });
+  element = buildElement("div", { class: "network-figure", style: STYLE }, this.#canvas);
   /** @type {Parameters<NetworkFigure["show"]> | null} */
   #shown = null;
 
@@ -58,7 +60,4 @@ export class NetworkFigure {
       shape("svg", { ...attributes, width: "100%", height: "100%", display: "block" }, picture),
     );
   }
-
-  /** Out of the flow of the page, so that the picture does not affect the size from which it is drawn. */
-  #canvas = this.element.appendChild(buildElement("div", { style: "position: absolute; inset: 0" }));
 }

@@ -34,7 +34,7 @@ export function layoutFlow(traffic, area, em) {
   const numbers = [...new Set(parts.map(({ column }) => column))].sort((a, b) => a - b);
   const columnOf = parts.map(({ column }) => numbers.indexOf(column));
   const columns = numbers.map((_, column) => measureColumn(traffic, columnOf, column, area.height, em));
-  const { widths, gaps, fits } = divideWidth(columns, area.width, em);
+  const { widths, gaps, fits: hasWidth } = divideWidth(columns, area.width, em);
 
   /** @type {Card[]} */
   const cards = [];
@@ -49,7 +49,9 @@ export function layoutFlow(traffic, area, em) {
     const left = index === 0 ? area.x : x - gaps[index] / 2;
     const right = index === columns.length - 1 ? area.x + area.width : x + width + gaps[index + 1] / 2;
 
-    let y = area.y + (spare - rowGap * (heights.length - 1)) / 2;
+    // The cards are centred, rather than the cards and the label above them.
+    const margin = (spare - rowGap * (heights.length - 1)) / 2;
+    let y = area.y + Math.max(0, margin - (column.members[0].hasFault ? (BADGE_HEIGHT * em) / 2 : 0));
     for (const [row, { part, contents, hasFault }] of column.members.entries()) {
       if (hasFault) y += BADGE_HEIGHT * em;
       const box = { x, y, width, height: heights[row] };
@@ -66,7 +68,9 @@ export function layoutFlow(traffic, area, em) {
   }
 
   const paths = traffic.links.map((link) => routeLink(link, cards, columnOf, area, em));
-  return { fits: fits && columns.every(({ rowHeight }) => rowHeight >= MIN_CARD_HEIGHT * em), cards, paths };
+  const fits = hasWidth && columns.every(({ rowHeight }) => rowHeight >= MIN_CARD_HEIGHT * em);
+  const hasIcons = cards.every(({ icon, name }) => icon && icon.y < name.box.y - em);
+  return { fits, isRoomy: hasIcons && gaps.slice(1, -1).every((gap) => gap >= GOOD_COLUMN_GAP * em), cards, paths };
 }
 
 /**
@@ -81,7 +85,7 @@ function measureColumn({ excerpt, trays, links }, columnOf, column, areaHeight, 
     .filter((part) => columnOf[part] === column)
     .map((part) => ({
       part,
-      contents: { name: excerpt.parts[part].label, trays: trays[part] },
+      contents: { name: excerpt.parts[part].label, kind: excerpt.parts[part].kind, trays: trays[part] },
       hasFault: excerpt.faults.some((fault) => fault.part === part && fault.to === null),
     }));
 
@@ -174,9 +178,10 @@ function routeLink({ ends }, cards, columnOf, area, em) {
   const between = cards.filter((_, part) => columnOf[left] < columnOf[part] && columnOf[part] < columnOf[right]);
   const boxes = between.map(({ box }) => box);
   const lane = boxes.length > 0 ? findLane(boxes, (centreOf(from).y + centreOf(to).y) / 2, area, em) : null;
+  const level = lane ?? centreOf(from.height < to.height ? from : to).y;
   const points = [
-    { x: from.x + from.width, y: portOf(from, lane ?? centreOf(to).y) },
-    { x: to.x, y: portOf(to, lane ?? centreOf(from).y) },
+    { x: from.x + from.width, y: portOf(from, level) },
+    { x: to.x, y: portOf(to, level) },
   ];
   if (lane !== null) {
     const enter = { x: Math.min(...boxes.map(({ x }) => x)), y: lane };
@@ -189,14 +194,14 @@ function routeLink({ ends }, cards, columnOf, area, em) {
 }
 
 /**
- * Returns the height at which a link meets a box. Links to different heights meet it at different points.
+ * Returns the height at which a link meets a box. The link is straight if it can be.
  * @param {Box} box
  * @param {number} towards
  */
 function portOf(box, towards) {
   const { y } = centreOf(box);
   const reach = box.height / 4;
-  return y + Math.max(-reach, Math.min(reach, (towards - y) / 4));
+  return y + Math.max(-reach, Math.min(reach, towards - y));
 }
 
 /**

@@ -46,12 +46,11 @@ export function paintPart(pen, card, { part, fault, isDimmed, t }) {
  * @param {number} t
  */
 function paintTray(pen, { tray, box, caption }, t) {
-  const { theme, em } = pen;
   const spans = tray.spansAt(t);
-  const { cells, pitch, capacity } = layoutCells(tray, box, em);
+  const { cells, pitch } = layoutCells(tray, box, pen.em);
 
   // A tray looks empty or full only if it is.
-  const exact = (spans.length * cells.length) / capacity;
+  const exact = (spans.length * cells.length) / tray.scale;
   const filled = exact >= cells.length ? cells.length : Math.min(Math.ceil(exact), Math.max(1, cells.length - 1));
   const shown = cells.slice(0, filled).map((centre, index) => {
     const span = spans[Math.floor((index * spans.length) / filled)];
@@ -66,12 +65,12 @@ function paintTray(pen, { tray, box, caption }, t) {
     tray.kind !== "waiting" && !isWorkers(tray) && paintSlots(pen, cells, pitch),
     isWorkers(tray) && cells.map((centre, index) => paintWorker(pen, centre, pitch, shown[index]?.span, t)),
     paintDots(pen, shown, radius),
-    caption && paintCaption({ theme, em }, tray, spans.length, caption),
+    caption && paintCaption(pen, tray, spans.length, caption),
   );
 }
 
 /**
- * Returns the centres of the dots of a full tray, and the count for which they stand. A queue fills from the right, where
+ * Returns the centres of the dots of a full tray, and their distance. A queue fills from the right, where
  * its requests leave, and slots fill from the left.
  * @param {Tray} tray
  * @param {Box} box
@@ -101,7 +100,7 @@ function layoutCells(tray, box, em) {
     x: firstX + (isQueue ? -pitch : pitch) * Math.floor(index / rows),
     y: centre.y + pitch * ((index % rows) - (rows - 1) / 2),
   }));
-  return { cells, pitch, capacity: tray.scale };
+  return { cells, pitch };
 }
 
 /**
@@ -151,16 +150,15 @@ function paintWorker({ theme }, { x, y }, pitch, span, t) {
 }
 
 /**
- * Paints the count of a tray, without words if its box is too small for them.
  * @param {Pen} pen
  * @param {Tray} tray
  * @param {number} count
- * @param {Box} box
+ * @param {Card["trays"][number]["caption"]} caption
  */
-function paintCaption(pen, tray, count, box) {
+function paintCaption(pen, tray, count, { box, lineCount }) {
   const { theme, em } = pen;
-  const hasRoom = wrapLabel(captionOf(tray, tray.scale), box.width, em).length * 1.1 * em <= box.height;
-  const lines = hasRoom ? wrapLabel(captionOf(tray, count), box.width, em) : [formatNumber(count)];
+  const text = lineCount > 0 ? captionOf(tray, count) : formatNumber(count);
+  const lines = lineCount > 1 ? wrapLabel(text, box.width, em) : [text];
 
   const isFull = tray.limit !== null && count >= tray.limit;
   const fill = isFull ? theme.bad : count > 0 ? theme.ink : theme.faint;

@@ -3,8 +3,9 @@ import { wrapLabel } from "#slides/network_cards.mjs";
 import { FLOW_VIEW } from "#slides/network_flow.mjs";
 import { cachedBySlide, excerptsOf, faultsAt } from "#slides/network_run.mjs";
 import { SEQUENCE_VIEW } from "#slides/network_sequence.mjs";
-import { paintLines } from "#slides/network_shapes.mjs";
+import { LINE, paintLines } from "#slides/network_shapes.mjs";
 import { WATERFALL_VIEW } from "#slides/network_waterfall.mjs";
+import { boxAround, centreOf } from "#viewer/cluster_layout.mjs";
 import { label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { capitalizeSentence } from "#viewer/format.mjs";
 import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
@@ -14,7 +15,7 @@ import { FONT_FAMILY, shape } from "#viewer/svg_tree.mjs";
 /** @import { Playhead, Slide } from "#slides/types.d.ts" */
 /** @import { DiagramTheme, Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/** @typedef {{ width: number, height: number, minFontSize: number, maxFontSize: number }} PanelSize */
+/** @typedef {{ width: number, height: number, fontSizes: { min: number, usual: number, max: number } }} PanelSize */
 /** @typedef {{ size: string, em: number, arrangement: Arrangement, result: Box }} Layout */
 
 const VIEWS = { flow: FLOW_VIEW, waterfall: WATERFALL_VIEW, sequence: SEQUENCE_VIEW };
@@ -22,6 +23,9 @@ const VIEWS = { flow: FLOW_VIEW, waterfall: WATERFALL_VIEW, sequence: SEQUENCE_V
 /** The font size of a result's value, and the height of its row, in multiples of the font size. */
 const RESULT_SCALE = 1.8;
 const RESULT_HEIGHT = 2.3;
+/** In a panel of at least this ratio of width to height, the result is beside the picture, in this part of the width. */
+const WIDE_RATIO = 2.2;
+const RESULT_COLUMN = 0.19;
 /** Keeps outlines inside the picture. */
 const MARGIN = 2;
 
@@ -65,45 +69,73 @@ export function paintNetwork(slide, panel, playhead, size, theme) {
 }
 
 /**
- * Lays out all panels of a slide, with the largest font at which they fit.
+ * Lays out all panels of a slide, with the largest font that suits them.
  * @param {Slide} slide
  * @param {PanelSize} size
  * @returns {Layout}
  */
 function layOut(slide, size) {
-  const hasResult = slide.network.panels.some(({ result }) => result);
-  const width = size.width - 2 * MARGIN;
-
-  for (let em = size.maxFontSize; ; em = Math.max(size.minFontSize, em - 1)) {
-    const resultHeight = hasResult ? RESULT_HEIGHT * em : 0;
-    const result = { x: MARGIN, y: size.height - resultHeight, width, height: resultHeight };
-    const area = { x: MARGIN, y: MARGIN, width, height: result.y - 2 * MARGIN };
-
+  const { min, usual, max } = size.fontSizes;
+  for (let em = slide.panels.length === 1 ? max : usual; ; em -= 1) {
+    const { area, result } = dividePanel(slide, size, em);
     const arrangement = VIEWS[slide.network.view].arrange(slide, area, em);
-    if (arrangement.fits || em <= size.minFontSize) return { size: JSON.stringify(size), em, arrangement, result };
+
+    const suits = arrangement.fits && (em <= usual || arrangement.isRoomy);
+    if (suits || em <= min) return { size: JSON.stringify(size), em, arrangement, result };
   }
 }
 
 /**
+ * Returns the areas of the picture and of the result.
+ * @param {Slide} slide
+ * @param {PanelSize} size
+ * @param {number} em
+ * @returns {{ area: Box, result: Box | null }}
+ */
+function dividePanel(slide, { width, height }, em) {
+  const all = { x: MARGIN, y: MARGIN, width: width - 2 * MARGIN, height: height - 2 * MARGIN };
+  if (!slide.network.panels.some(({ result }) => result)) return { area: all, result: null };
+
+  if (width >= WIDE_RATIO * height) {
+    const result = { ...all, x: (1 - RESULT_COLUMN) * width, width: RESULT_COLUMN * width };
+    return { area: { ...all, width: result.x - em }, result };
+  }
+  const result = { ...all, y: height - RESULT_HEIGHT * em, height: RESULT_HEIGHT * em };
+  return { area: { ...all, height: result.y - 2 * MARGIN }, result };
+}
+
+/**
+ * Paints the value of a result in large type, with its name beside it or, in a column, below it.
  * @param {Pen} pen
  * @param {PanelResult} result
- * @param {Box} box
+ * @param {Box} area
  */
-function paintResult(pen, { value, label: name }, box) {
+function paintResult(pen, { value, label: name }, area) {
   const { theme, em } = pen;
-  const large = { theme, em: RESULT_SCALE * em };
-  const valueWidth = Math.min(box.width / 2, textWidth(large, value));
-  const nameBox = { ...box, x: box.x + valueWidth, width: box.width - valueWidth };
+  const isColumn = area.height > area.width;
+  const maxValueWidth = isColumn ? area.width : area.width / 2;
+  const large = { theme, em: em * Math.min(RESULT_SCALE, maxValueWidth / textWidth(pen, value)) };
+  const valueWidth = textWidth(large, value);
 
-  const [first, ...rest] = wrapLabel(name, nameBox.width, em);
-  const lines = rest.length > 0 ? [first, rest.join(" ")] : [first];
-  const valueStyle = { fill: theme.accent, isBold: true };
+  const nameWidth = isColumn ? area.width - em / 2 : area.width - valueWidth;
+  const wrapped = wrapLabel(name, nameWidth, em);
+  const lines = isColumn || wrapped.length < 3 ? wrapped : [wrapped[0], wrapped.slice(1).join(" ")];
+
+  let box = area;
+  let valueBox = { ...area, width: valueWidth };
+  let nameBox = { ...area, x: area.x + valueWidth, width: nameWidth };
+  if (isColumn) {
+    const nameHeight = (lines.length * LINE + 0.5) * em;
+    box = boxAround(centreOf(area), area.width, RESULT_HEIGHT * em + nameHeight);
+    valueBox = { ...box, y: box.y + 0.3 * em, height: RESULT_HEIGHT * em };
+    nameBox = { ...box, y: box.y + RESULT_HEIGHT * em, height: nameHeight };
+  }
   return shape(
     "g",
     { "data-result": "" },
     shape("rect", { ...box, rx: 0.45 * em, fill: theme.accent, opacity: 0.09 }),
-    shape("g", { "font-size": large.em }, label(large, value, { ...box, width: valueWidth }, valueStyle)),
-    paintLines(pen, lines, nameBox, { fill: theme.ink, align: "left" }),
+    shape("g", { "font-size": large.em }, label(large, value, valueBox, { fill: theme.accent, isBold: true })),
+    paintLines(pen, lines, nameBox, { fill: theme.ink, align: isColumn ? "centre" : "left" }),
   );
 }
 

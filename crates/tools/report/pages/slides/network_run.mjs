@@ -49,6 +49,8 @@ function buildRun(data, classes) {
       spans.push(buildSpan("request", [timeUs, endUs, classIndex, columns[column]]));
       timeUs = endUs;
     }
+    if (OUTCOMES[outcome] === "failed") markErrors(spans);
+
     const period = { from: startUs / US_PER_MS, until: timeUs / US_PER_MS };
     return { ...period, outcome: OUTCOMES[outcome], requestClass: classes[classIndex], spans };
   });
@@ -64,6 +66,22 @@ function buildRun(data, classes) {
   ];
   const routes = data.span_types.filter(({ from, to }) => from !== to);
   return { noun: data.noun, parts: data.parts, routes, faults, requests, resources };
+}
+
+/**
+ * Marks the messages at the end of a failed request that bring its error back to the client.
+ * @param {Span[]} spans
+ */
+function markErrors(spans) {
+  const passed = new Set();
+  for (const span of spans.toReversed()) {
+    const { kind, from, to, is_round_trip: isRoundTrip } = span.type;
+    const isOnWayBack = passed.size > 0 ? !passed.has(from) : to === spans[0].type.from;
+    if (kind !== "distance" || isRoundTrip || !isOnWayBack) return;
+
+    span.role = "error";
+    passed.add(to);
+  }
 }
 
 /**

@@ -25,6 +25,7 @@ import { shape } from "#viewer/svg_tree.mjs";
 const ROW_HEIGHT = 1.4;
 /** The height of an arrow without a label. */
 const BARE_ROW_HEIGHT = 1.05;
+const ROOMY_STRETCH = 1.15;
 const MAX_ROW_STRETCH = 1.6;
 const CLOCK_WIDTH = 2.7;
 const MAX_LIFELINE_SPACING = 22;
@@ -47,6 +48,7 @@ export const SEQUENCE_VIEW = {
     const stretch = Math.min(MAX_ROW_STRETCH, room / Math.max(...panels.map(heightOf)));
     return {
       fits: panels.every((rows, panel) => rows.length === allRows[panel].length),
+      isRoomy: stretch >= ROOMY_STRETCH && names.every((lines) => lines.length === 1),
       paint(pen, panel, t) {
         const excerpt = excerpts[panel];
         const { bounds } = lifelines[panel];
@@ -59,10 +61,11 @@ export const SEQUENCE_VIEW = {
         const rows = panels[panel].map((row) => {
           const box = { ...bounds, y, height: heightOf([row]) * stretch * em };
           y += box.height;
-          if (!isShown(row, t)) return null;
+          if (!isShown(row, slide, t)) return null;
 
           // The clock shows when each step ends.
-          const time = row.until <= t && row.kind !== "fault" ? format(row.until - slide.from) : previousTime;
+          const time =
+            row.until <= t && row.kind !== "fault" ? format(row.until - excerpt.requests[0].from) : previousTime;
           const clockLabel =
             time !== previousTime && label(pen, time, { ...clock, y: y - 1.1 * em, height: em }, clockStyle);
           previousTime = time;
@@ -80,7 +83,7 @@ export const SEQUENCE_VIEW = {
 
   describe(slide, panel, t) {
     const { parts } = excerptsOf(slide)[panel];
-    const rows = shorten(rowsOf(slide)[panel], 40).filter((row) => isShown(row, t) && row.kind !== "fault");
+    const rows = shorten(rowsOf(slide)[panel], 40).filter((row) => isShown(row, slide, t) && row.kind !== "fault");
     return rows.map((row) => {
       const names = row.parts.map((part) => parts[part].label).join(" to ");
       return [names, row.text].filter(Boolean).join(": ");
@@ -89,10 +92,13 @@ export const SEQUENCE_VIEW = {
 };
 
 /**
+ * Returns whether a row has appeared by time `t`. An instant appears after its time, so that the start of a slide shows
+ * nothing of what follows.
  * @param {Row} row
+ * @param {Period} slide
  * @param {number} t
  */
-const isShown = ({ from, until, kind }, t) => from < t || (until <= t && (kind === "fault" || from < until || t > 0));
+const isShown = ({ from, until, kind }, slide, t) => from < t || (until <= t && (kind === "fault" || t >= slide.until));
 
 /** @param {Row[]} rows */
 const heightOf = (rows) => sum(rows.map(({ text }) => (text ? ROW_HEIGHT : BARE_ROW_HEIGHT)));
@@ -115,7 +121,8 @@ const rowsOf = cachedBySlide((slide) =>
       const text = `${outcome} after ${formatDuration(until - from)}`;
       rows.push({ kind: outcome, from: until, until, text, parts: [spans[0].type.from] });
     }
-    return rows.filter((row) => isShown(row, slide.until)).sort((a, b) => a.from - b.from);
+    const sinceStart = rows.filter(({ from, until }) => slide.from <= from || slide.from < until);
+    return sinceStart.filter((row) => isShown(row, slide, slide.until)).sort((a, b) => a.from - b.from);
   }),
 );
 
@@ -258,7 +265,7 @@ function paintRow(pen, row, box, { xs }, t) {
 function paintMessage(pen, row, box, [start, end], t) {
   const { theme, em } = pen;
   const isLost = row.span.type.kind === "lost";
-  const colour = isLost ? theme.bad : classColour(pen, row.span.requestClass);
+  const colour = isLost || row.span.role === "error" ? theme.bad : classColour(pen, row.span.requestClass);
   const y = box.y + box.height - 0.25 * em;
   const progress = progressOf(row, t);
   const tip = start + (end - start) * (isLost ? Math.min(0.85, 3 * progress) : progress);

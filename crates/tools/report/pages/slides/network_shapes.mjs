@@ -4,7 +4,7 @@ import { label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
 /** @import { PartKind } from "#json" */
-/** @import { LegendEntry, Marker, RequestClass } from "#slides/network.d.ts" */
+/** @import { Dot, LegendEntry, Marker, RequestClass } from "#slides/network.d.ts" */
 /** @import { DiagramTheme, Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box, Point } from "#viewer/types/dom.d.ts" */
 
@@ -26,6 +26,9 @@ const CLASS_OUTLINES = [
   (r) => `m${round(-0.9 * r)} ${round(-0.9 * r)}h${round(1.8 * r)}v${round(1.8 * r)}h${round(-1.8 * r)}z`,
   (r) => `m0 ${-r}l${round(1.1 * r)} ${2 * r}h${round(-2.2 * r)}z`,
 ];
+
+/** @param {number} r */
+const errorOutline = (r) => `m0 ${r}l${r} ${-2 * r}h${-2 * r}z`;
 
 /** The strokes of each icon, in a square of 24 units. */
 const ICONS = {
@@ -57,10 +60,10 @@ const NUMBER_FORMAT = new Intl.NumberFormat("en");
 export const classColour = ({ theme }, { style }) => theme[CLASS_COLOURS[style % CLASS_COLOURS.length]];
 
 /**
- * Paints the dots of requests, with one path for all that look alike. A retry is hollow, and abandoned work is small
- * and grey.
+ * Paints the dots of requests, with one path for all that look alike. A retry is hollow, abandoned work is small
+ * and grey, and an error is a red triangle.
  * @param {Pen} pen
- * @param {{ marker: Marker, centre: Point }[]} dots
+ * @param {Dot[]} dots
  * @param {number} radius
  */
 export function paintDots(pen, dots, radius) {
@@ -72,12 +75,13 @@ export function paintDots(pen, dots, radius) {
       first: { fill: colour },
       retry: { fill: pen.theme.paper, stroke: requestClass.name ? colour : ORANGE, "stroke-width": radius * 0.55 },
       abandoned: { fill: ABANDONED_GREY },
+      error: { fill: pen.theme.bad },
     }[state];
 
-    const size = round(state === "first" ? radius : radius * 0.78);
-    const outline = CLASS_OUTLINES[requestClass.style % CLASS_OUTLINES.length](size);
-    const d = group.map(({ centre }) => `M${round(centre.x)} ${round(centre.y)}${outline}`).join("");
-    return shape("path", { d, ...style });
+    const size = round(radius * { first: 1, retry: 0.78, abandoned: 0.78, error: 1.3 }[state]);
+    const outline = state === "error" ? errorOutline : CLASS_OUTLINES[requestClass.style % CLASS_OUTLINES.length];
+    const d = group.map(({ centre }) => `M${round(centre.x)} ${round(centre.y)}${outline(size)}`).join("");
+    return shape("path", { d, ...style, "data-dots": state });
   });
 }
 

@@ -60,7 +60,7 @@ export function countUntil(times, t) {
  * @returns {Marker}
  */
 export function markerOf({ requestClass, role, type }) {
-  if (role === "abandoned") return { requestClass, state: "abandoned" };
+  if (role === "abandoned" || role === "error") return { requestClass, state: role };
   return { requestClass, state: type.is_retry ? "retry" : "first" };
 }
 
@@ -84,8 +84,7 @@ function indexByTime(items, period) {
     return Math.max(0, Math.min(BUCKET_COUNT - 1, bucket));
   };
 
-  /** @type {Item[][]} */
-  const buckets = Array.from({ length: BUCKET_COUNT }, () => []);
+  const buckets = Array.from({ length: BUCKET_COUNT }, () => /** @type {Item[]} */ ([]));
   for (const item of items) {
     const last = bucketOf(item.until);
     for (let bucket = bucketOf(item.from); bucket <= last; bucket++) buckets[bucket].push(item);
@@ -219,7 +218,7 @@ function buildLinks(slide, parts, records, stride) {
   const links = records.map(({ ends, uses, messages }) => ({
     ends,
     uses: sorted(uses),
-    alternatives: [],
+    alternatives: /** @type {Link[]} */ ([]),
     flightsAt: indexByTime(sampleMessages(messages, stride), slide),
   }));
 
@@ -240,8 +239,8 @@ function buildLinks(slide, parts, records, stride) {
  */
 function sampleMessages(messages, stride) {
   const sorts = Map.groupBy(messages, (message) => {
-    const { requestClass, type } = message.span;
-    return `${message.sender} ${requestClass.style} ${type.is_retry} ${isDelivered(message)}`;
+    const { requestClass, state } = markerOf(message.span);
+    return `${message.sender} ${requestClass.style} ${state} ${isDelivered(message)}`;
   });
   return [...sorts.values()].flatMap((sort) =>
     sort.sort((a, b) => a.from - b.from).filter((_, index) => index % stride === 0),

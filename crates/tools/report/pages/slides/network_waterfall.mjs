@@ -17,7 +17,7 @@ import { dashes, emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
 /** @import { SpanKind } from "#json" */
-/** @import { Excerpt, LegendEntry, Period, Request, Span, View } from "#slides/network.d.ts" */
+/** @import { Dot, Excerpt, LegendEntry, Period, Request, Span, View } from "#slides/network.d.ts" */
 /** @import { Slide } from "#slides/types.d.ts" */
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
@@ -39,6 +39,7 @@ const MAX_LEGEND_WORDS = 4;
 // Heights of rows, in multiples of the font size.
 const MIN_ROW = 0.24;
 const MIN_TEXT_ROW = 1.08;
+const ROOMY_ROW = 1.4;
 const MAX_ROW = 2;
 
 /** @type {View} */
@@ -46,8 +47,9 @@ export const WATERFALL_VIEW = {
   arrange(slide, area, em) {
     const excerpts = excerptsOf(slide);
     const isSingle = excerpts.every(({ requests }) => requests.length === 1);
+    const hasStages = excerpts.some(({ requests }) => requests[0].spans.some(({ type }) => type.stage));
     /** @type {(panel: number, rows: Row[], t: number) => LegendEntry[]} */
-    const legendAt = (panel, rows, t) => (isSingle ? [] : legendOf(slide, excerpts[panel], rows, t));
+    const legendAt = (panel, rows, t) => (isSingle && !hasStages ? [] : legendOf(slide, excerpts[panel], rows, t));
 
     // The legend is measured with a row missing, so that it has room for the note about a sample.
     const allRows = excerpts.map(({ requests }) => requestRows(requests, Infinity));
@@ -73,6 +75,7 @@ export const WATERFALL_VIEW = {
 
     return {
       fits: !isSingle || 0.85 * Math.max(...names) <= left,
+      isRoomy: rowHeight >= ROOMY_ROW * em && Math.max(...names) <= left / 0.95 + 0.01 && top < 2 * LINE * em,
       paint(pen, panel, t) {
         const excerpt = excerpts[panel];
         const moment = { slide, excerpt, chart, rowHeight, t };
@@ -126,8 +129,8 @@ function requestRows(requests, maxRows) {
 }
 
 /**
- * Returns a row for each span of a request, and one for all of them. If those are too many, spans with the same label
- * share a row, or else those of the same kind.
+ * Returns a row for each stage of a request, or else for each span, and one for all of them. If those are too many,
+ * spans with the same label share a row, or else those of the same kind.
  * @param {Slide} slide
  * @param {Request} request
  * @param {number} maxRows
@@ -138,7 +141,10 @@ function spanRows(slide, request, maxRows) {
   /** @param {(span: Span) => string} nameOf */
   const groupBy = (nameOf) => [...Map.groupBy(spans, nameOf)].map(([name, group]) => ({ name, spans: group }));
 
-  const separate = spans.map((span) => ({ name: span.type.label, spans: [span] }));
+  const hasStages = spans.some(({ type }) => type.stage);
+  const separate = hasStages
+    ? groupBy(({ type }) => type.stage || type.label)
+    : spans.map((span) => ({ name: span.type.label, spans: [span] }));
   const fitting = [separate, groupBy(({ type }) => type.label)].find((rows) => rows.length < maxRows);
   return [...(fitting ?? groupBy(({ type }) => KIND_NAMES[type.kind])), { name: "total", spans, request }];
 }
@@ -253,7 +259,7 @@ function paintRow(pen, { slide, excerpt, chart, t }, { name, spans, request }, b
     return isDimmed ? shape("g", emphasis({ isDimmed }), painted) : painted;
   });
 
-  /** @type {Parameters<typeof paintDots>[1]} */
+  /** @type {Dot[]} */
   const dots = retriesOf(request ? started : []).map(({ requestClass, from }) => ({
     marker: { requestClass, state: "retry" },
     centre: { x: xOf(chart, slide, from), y },

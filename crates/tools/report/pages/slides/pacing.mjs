@@ -43,7 +43,7 @@ export function paceSlide(slide) {
 /**
  * Divides a slide at the sorted times of its events.
  * @param {Slide} slide
- * @param {number[]} events
+ * @param {number[] | Float64Array} events
  * @param {(simulatedMs: number) => number} realMsOf
  * @returns {Interval[]}
  */

@@ -20,6 +20,8 @@ pub const SCRIPT_MODULES: &[(&str, &str)] = script_modules!("slides":
     "network_figure.mjs",
     "network_flow.mjs",
     "network_flow_layout.mjs",
+    "network_link_painter.mjs",
+    "network_outcomes.mjs",
     "network_part_painter.mjs",
     "network_picture.mjs",
     "network_run.mjs",

@@ -1,0 +1,163 @@
+// Paints the links of the flow view, with their messages, faults and shares of the traffic.
+import { sum } from "#slides/network_cards.mjs";
+import { pointOnPath } from "#slides/network_flow_layout.mjs";
+import { faultsAt, progressOf } from "#slides/network_run.mjs";
+import { paintDots, paintOutcome, placeText, round } from "#slides/network_shapes.mjs";
+import { countUntil, isDelivered, markerOf } from "#slides/network_traffic.mjs";
+import { overlaps } from "#viewer/cluster_message_painter.mjs";
+import { badge, dashes, emphasis, label } from "#viewer/cluster_shapes.mjs";
+import { shape } from "#viewer/svg_tree.mjs";
+
+/** @import { Dot, Fault, FlowFrame, Link } from "#slides/network.d.ts" */
+/** @import { Curve, Pen } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { Box } from "#viewer/types/dom.d.ts" */
+
+/** The most lost messages that are drawn on one link. */
+const MAX_CROSSES = 4;
+
+/**
+ * @param {FlowFrame} frame
+ * @param {Link} link
+ * @returns {Fault | undefined}
+ */
+const faultOf = ({ slide, traffic, t }, { ends }) =>
+  faultsAt(traffic.excerpt, slide, t).findLast(
+    ({ part, to }) => part !== to && ends.includes(part) && ends.includes(to),
+  );
+
+/**
+ * Paints a link, whose width grows with the requests that have used it, and the messages on it.
+ * @param {Pen} pen
+ * @param {FlowFrame} frame
+ * @param {number} index
+ * @param {number} mostUses
+ */
+export function paintLink(pen, frame, index, mostUses) {
+  const { theme, em } = pen;
+  const { slide, traffic, layout, t } = frame;
+  const link = traffic.links[index];
+  const path = layout.paths[index];
+
+  const curves = path.map(([, ...points]) => `C${points.map(({ x, y }) => `${round(x)} ${round(y)}`).join(" ")}`);
+  const d = `M${round(path[0][0].x)} ${round(path[0][0].y)}${curves.join("")}`;
+  // The width shows a rate. The least progress keeps the first few requests from filling it.
+  const load = Math.min(1, countUntil(link.uses, t) / (mostUses * Math.max(0.2, progressOf(slide, t))));
+  const line = faultOf(frame, link)
+    ? { stroke: theme.bad, "stroke-dasharray": dashes(pen) }
+    : { stroke: theme.faint, "stroke-width": 0.04 * em };
+
+  const isDimmed = link.ends.some((part) => traffic.excerpt.isDimmed[part]);
+  return shape(
+    "g",
+    { "data-link": link.ends.join(" "), ...emphasis({ isDimmed }) },
+    shape("path", {
+      d,
+      stroke: theme.accent,
+      opacity: 0.13,
+      "stroke-width": 1.2 * em * load,
+      "stroke-linecap": "butt",
+    }),
+    shape("path", { d, ...line, "stroke-linecap": "butt" }),
+    paintFlights(pen, link, path, t),
+  );
+}
+
+/**
+ * Paints the messages on a link. Answers are smaller, and keep to the other side. A lost message ends in a cross.
+ * @param {Pen} pen
+ * @param {Link} link
+ * @param {Curve[]} path
+ * @param {number} t
+ */
+function paintFlights(pen, link, path, t) {
+  const { em } = pen;
+  /** @type {Record<"requests" | "answers", Dot[]>} */
+  const dots = { requests: [], answers: [] };
+  const crosses = [];
+  for (const message of link.flightsAt(t)) {
+    const isAnswer = message.sender !== link.ends[0];
+    /** @param {number} fraction */
+    const pointAt = (fraction) => pointOnPath(path, isAnswer ? 1 - fraction : fraction, (isAnswer ? -0.3 : 0.3) * em);
+
+    const progress = progressOf(message, t);
+    // The places of the crosses vary, so that they do not hide each other.
+    const lostAt = 0.45 + 0.35 * Math.abs(Math.sin(message.from));
+    const travelled = isDelivered(message) ? progress : 3 * progress;
+    if (isDelivered(message) || travelled < lostAt) {
+      dots[isAnswer ? "answers" : "requests"].push({ marker: markerOf(message.span), centre: pointAt(travelled) });
+    } else if (crosses.length < MAX_CROSSES) {
+      crosses.push(paintOutcome(pen, "failed", pointAt(lostAt), 0.7 * em));
+    }
+  }
+  return [paintDots(pen, dots.requests, 0.28 * em), paintDots(pen, dots.answers, 0.21 * em), crosses];
+}
+
+/**
+ * Returns the share that a link has had of the requests to similar parts, or null if there is no choice.
+ * @param {Link} link
+ * @param {number} t
+ */
+export function shareOf({ uses, alternatives }, t) {
+  const total = sum(alternatives.map((link) => countUntil(link.uses, t)));
+  if (alternatives.length < 2 || total === 0) return null;
+  return `${Math.round((100 * countUntil(uses, t)) / total)}%`;
+}
+
+/**
+ * Labels each link with its fault and its share, wherever they cover no other text.
+ * @param {Pen} pen
+ * @param {FlowFrame} frame
+ */
+export function paintLinkLabels(pen, frame) {
+  const { theme, em } = pen;
+  const { traffic, layout, area, t } = frame;
+  const texts = layout.cards.flatMap((card) => [card.name.box, ...card.trays.map(({ caption }) => caption?.box)]);
+  const faulty = traffic.excerpt.faults.filter(({ to }) => to === null).map(({ part }) => layout.cards[part].badge);
+  const taken = [...texts.filter(Boolean), ...faulty];
+
+  /** @param {Box} box */
+  const isBesideCards = (box) => !layout.cards.some((card) => overlaps(box, card.box));
+  /** @type {(candidates: Box[]) => Box | undefined} */
+  const take = (candidates) => {
+    const inside = candidates.filter(
+      ({ y, height }) => y >= area.y - 0.2 * em && y + height <= area.y + area.height + 0.3 * em,
+    );
+    const free = inside.filter((box) => !taken.some((other) => overlaps(box, other)));
+    const box = free.find(isBesideCards) ?? free[0];
+    if (box) taken.push(box);
+    return box;
+  };
+
+  const faults = traffic.links.map((link, index) => {
+    const fault = faultOf(frame, link);
+    if (!fault) return null;
+
+    const middle = pointOnPath(layout.paths[index], 0.5);
+    const offsets = [1.3, 0, 2, 3, 4, 5, 6].flatMap((offset) => [-offset * em, offset * em]);
+    const box = take(
+      offsets.map((offset) => placeText(pen, `${fault.text}  `, { ...middle, y: middle.y + offset }, area)),
+    );
+    if (!box) return null;
+    const pointer = shape("path", { d: `M${middle.x} ${middle.y}V${box.y + box.height / 2}`, stroke: theme.bad });
+    return [pointer, badge(pen, { text: fault.text, tone: "bad" }, box)];
+  });
+
+  const shares = traffic.links.map((link, index) => {
+    const text = shareOf(link, t);
+    if (!text) return null;
+
+    const end = layout.paths[index].at(-1).at(-1);
+    const centred = placeText(pen, text, end, area);
+    const beside = { ...centred, x: end.x - centred.width - 0.1 * em };
+    const candidates = [0, -1, 1].map((offset) => ({ ...beside, y: beside.y + offset * 1.2 * em }));
+    const box = take(candidates.filter(isBesideCards));
+    if (!box) return null;
+    return shape(
+      "g",
+      { "data-share": link.ends.join(" "), ...emphasis({ isDimmed: traffic.excerpt.isDimmed[link.ends[1]] }) },
+      shape("rect", { ...box, rx: 0.4 * em, fill: theme.paper, opacity: 0.85 }),
+      label(pen, text, box, { fill: theme.ink }),
+    );
+  });
+  return [faults, shares];
+}
