@@ -111,7 +111,9 @@ function countAtPart(run, spans, part, timeUs) {
   const here = spans.filter(
     ({ from, to, start, end }) => from === part && to === part && start < timeUs && timeUs <= end,
   );
-  const slots = here.filter(({ isSlot }) => isSlot).length;
+  // What a machine without slots holds is the work of other users, which waits in its queue.
+  const hasSlots = run.parts[part].slots !== null || !["server", "forwarder"].includes(run.parts[part].kind);
+  const slots = here.filter(({ isSlot }) => isSlot && hasSlots).length;
   const working = here.filter(({ isSlot, kind }) => !isSlot && ["processing", "transfer"].includes(kind)).length;
   const waiting = here.length - slots - working;
 

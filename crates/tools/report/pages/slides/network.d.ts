@@ -16,11 +16,11 @@ export interface RequestClass {
   style: number;
 }
 
-/** A phase of a request, a slot that is in use, or work whose client has left. An `error` is a message
- * with which a request learns that it has failed. */
+/** A phase of a request, a slot that is in use, or work whose client has left. An `error` is a message with which a
+ * request learns that it has failed. What is held at a machine without slots is `foreign`: other users' work in its queue. */
 export interface Span extends Period {
   type: SpanType;
-  role: "request" | "error" | "slot" | "abandoned";
+  role: "request" | "error" | "slot" | "foreign" | "abandoned";
   requestClass: RequestClass;
 }
 
@@ -65,7 +65,8 @@ export interface Message extends Period {
 /** How the dot of a request looks. */
 export interface Marker {
   requestClass: RequestClass;
-  state: "first" | "retry" | "abandoned" | "error";
+  /** `foreign` is the work of users who are not traced, and `idle` a slot that is held without being used. */
+  state: "first" | "retry" | "abandoned" | "error" | "foreign" | "idle";
 }
 
 export interface Dot {
@@ -104,6 +105,8 @@ export interface Traffic {
   links: Link[];
   /** The sorted times at which requests ended during the slide. */
   outcomes: { served: number[]; failed: number[] };
+  /** The part at which the served requests end, if that is the same for all. */
+  destination: number | null;
   /** The markers that occur, by their text in the legend, and the time of their first use. */
   markers: Map<string, { marker: Marker; since: number }>;
 }

@@ -17,7 +17,8 @@ const MIN_PERIOD_IN_SECONDS_MS = 2000;
 export const formatDuration = (ms) => formatMicros(ms * 1000);
 
 /**
- * Returns the unit in which times during a period are shown, and a function that formats a number of ms in it.
+ * Returns the unit in which times during a period are shown, and functions that format a number of ms in it: for a
+ * running clock, and with at least three significant digits.
  * @param {Period} period
  */
 export function timeFormatOf({ from, until }) {
@@ -26,7 +27,10 @@ export function timeFormatOf({ from, until }) {
   const decimals = Math.max(0, Math.ceil(Math.log10(20 / length)));
   /** @param {number} ms */
   const format = (ms) => formatNumber(Number((ms / unitMs).toFixed(decimals)));
-  return { unit, format };
+  /** @param {number} ms */
+  const formatPrecisely = (ms) =>
+    formatNumber(ms / unitMs < 100 ? Number((ms / unitMs).toPrecision(3)) : Math.round(ms / unitMs));
+  return { unit, format, formatPrecisely };
 }
 
 /**

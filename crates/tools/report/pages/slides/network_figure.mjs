@@ -12,10 +12,6 @@ const MAX_FONT_SIZE = 20;
 const TYPICAL_WIDTH = 29;
 const TYPICAL_HEIGHT = 19;
 
-/** The height follows from the width, unless the page sets `--figure-height`. */
-const STYLE = `position: relative; width: 100%; aspect-ratio: 3 / 2; height: var(--figure-height, auto);
-  min-height: 236px; max-height: var(--figure-height, 380px)`;
-
 /**
  * Returns the size and the font sizes of a panel in a page.
  * @param {number} width
@@ -27,11 +23,11 @@ export function figureSize(width, height) {
   return { width, height, fontSizes: { min: MIN_FONT_SIZE, usual, max: MAX_FONT_SIZE } };
 }
 
-/** A picture of traced requests in a page. Insert `element`, and call `show` for each frame. */
+/** A picture of traced requests in a page. Insert `element`, give it a height, and call `show` for each frame. */
 export class NetworkFigure {
   /** Out of the flow of the page, so that the picture does not affect the size from which it is drawn. */
   #canvas = buildElement("div", { style: "position: absolute; inset: 0" });
-  element = buildElement("div", { class: "network-figure", style: STYLE }, this.#canvas);
+  element = buildElement("div", { class: "network-figure", style: "position: relative" }, this.#canvas);
   /** @type {Parameters<NetworkFigure["show"]> | null} */
   #shown = null;
 

@@ -1,6 +1,6 @@
 // The flow view: parts, the links and messages between them, and a chart of the requests that have ended.
 import { paintAxis, timeFormatOf } from "#slides/network_axis.mjs";
-import { captionOf } from "#slides/network_cards.mjs";
+import { captionOf, sum } from "#slides/network_cards.mjs";
 import { layoutFlow } from "#slides/network_flow_layout.mjs";
 import { paintLink, paintLinkLabels, shareOf } from "#slides/network_link_painter.mjs";
 import { barStyle, binOutcomes, OUTCOMES, paintArrivals, paintBins } from "#slides/network_outcomes.mjs";
@@ -12,21 +12,29 @@ import { shape } from "#viewer/svg_tree.mjs";
 
 /** @import { FlowFrame, LegendEntry, Traffic, View } from "#slides/network.d.ts" */
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
+/** @import { Box } from "#viewer/types/dom.d.ts" */
 
-/** The height of the chart of outcomes, in multiples of the font size. */
-const CHART_HEIGHT = 1.8;
+/** The possible heights of the chart of outcomes, in multiples of the font size. */
+const CHART_HEIGHTS = [1.8, 2.4, 3.2];
 
 /** @type {View} */
 export const FLOW_VIEW = {
   arrange(slide, area, em) {
     const panels = trafficOf(slide);
-    const legends = panels.map((_, panel) => legendOf(panels, panel, slide.until));
-    const chartHeight = CHART_HEIGHT * em;
-    const chart = { ...area, y: area.y + area.height - LINE * em - chartHeight, height: chartHeight };
-    const legend = { ...area, y: chart.y - legendHeight(legends, area.width, em) - 0.1 * em };
-    const diagram = { ...area, height: legend.y - area.y - 0.3 * em };
+    /** @param {boolean} hasNoun */
+    const measureLegends = (hasNoun) => {
+      const legends = panels.map((_, panel) => legendOf(panels, panel, slide.until, hasNoun));
+      return legendHeight(legends, area.width, em);
+    };
+    const legendsHeight = measureLegends(false);
+    const hasNoun = measureLegends(true) === legendsHeight;
 
-    const layouts = panels.map((traffic) => layoutFlow(traffic, diagram, em));
+    // The chart gets the height that the parts do not need.
+    const candidates = CHART_HEIGHTS.map((height) => divideArea(panels, area, height * em, legendsHeight, em));
+    const { chart, legend, diagram, layouts } = candidates.findLast(
+      ({ cardsHeight }) => cardsHeight >= candidates[0].cardsHeight,
+    );
+
     const mostUses = Math.max(1, ...panels.flatMap(({ links }) => links.map(({ uses }) => uses.length)));
     const bins = panels.flatMap((traffic) => binOutcomes(traffic, slide, slide.until));
     const fullBin = Math.max(1, ...bins.map(({ served, failed }) => served + failed));
@@ -38,14 +46,16 @@ export const FLOW_VIEW = {
       isRoomy: layouts.every(({ isRoomy }) => isRoomy),
       paint(pen, panel, t) {
         const traffic = panels[panel];
+        // A fault that lasts for the whole slide explains no change in the chart.
+        const faults = traffic.excerpt.faults.filter(({ from, until }) => slide.from < from || until < slide.until);
         const frame = { slide, traffic, layout: layouts[panel], area: diagram, t };
         return [
           traffic.links.map((_, index) => paintLink(pen, frame, index, mostUses)),
           paintParts(pen, frame),
           paintLinkLabels(pen, frame),
           paintArrivals(pen, frame),
-          paintLegend(pen, legendOf(panels, panel, t), legend),
-          paintAxis(pen, chart, { period: slide, origin, faults: traffic.excerpt.faults, t }),
+          paintLegend(pen, legendOf(panels, panel, t, hasNoun), legend),
+          paintAxis(pen, chart, { period: slide, origin, faults, t }),
           paintBins(pen, frame, chart, fullBin),
         ];
       },
@@ -68,21 +78,40 @@ export const FLOW_VIEW = {
 };
 
 /**
+ * Places the parts, the legend and the chart below each other.
+ * @param {Traffic[]} panels
+ * @param {Box} area
+ * @param {number} chartHeight
+ * @param {number} legendsHeight
+ * @param {number} em
+ */
+function divideArea(panels, area, chartHeight, legendsHeight, em) {
+  const chart = { ...area, y: area.y + area.height - LINE * em - chartHeight, height: chartHeight };
+  const legend = { ...area, y: chart.y - legendsHeight - 0.1 * em };
+  const diagram = { ...area, height: legend.y - area.y - chartHeight / 6 };
+
+  const layouts = panels.map((traffic) => layoutFlow(traffic, diagram, em));
+  const cardsHeight = sum(layouts.flatMap(({ cards }) => cards.map(({ box }) => box.height)));
+  return { chart, legend, diagram, layouts, cardsHeight };
+}
+
+/**
  * Returns the entries for what has appeared by time `t`. A dot is explained only in the first panel that has it.
  * @param {Traffic[]} panels
  * @param {number} panel
  * @param {number} t
+ * @param {boolean} hasNoun
  * @returns {LegendEntry[]}
  */
-function legendOf(panels, panel, t) {
+function legendOf(panels, panel, t, hasNoun) {
   const { outcomes, markers, excerpt } = panels[panel];
   const shown = OUTCOMES.filter((outcome) => outcome === "served" || outcomes[outcome][0] <= t);
   const counts = shown.map((outcome) => {
     /** @param {number} count */
     const describe = (count) => {
-      // The noun is a plural, and two panels have no room for it.
-      const hasNoun = outcome === "served" && count !== 1 && panels.length === 1;
-      return [formatNumber(count), hasNoun && excerpt.noun, outcome].filter(Boolean).join(" ");
+      // The noun is a plural.
+      const noun = hasNoun && outcome === "served" && count !== 1 && excerpt.noun;
+      return [formatNumber(count), noun, outcome].filter(Boolean).join(" ");
     };
     return {
       text: describe(countUntil(outcomes[outcome], t)),

@@ -152,8 +152,9 @@ function divideWidth(columns, total, em) {
  * @returns {Curve}
  */
 function curveAcross(start, end) {
-  const x = (start.x + end.x) / 2;
-  return [start, { x, y: start.y }, { x, y: end.y }, end];
+  // With a longer reach, the dots would crowd together in the middle.
+  const reach = 0.38 * (end.x - start.x);
+  return [start, { ...start, x: start.x + reach }, { ...end, x: end.x - reach }, end];
 }
 
 /**

@@ -64,18 +64,16 @@ export function paintBins(pen, { slide, traffic, t }, chart, fullBin) {
 }
 
 /**
- * Paints ticks and crosses that rise beside the icon of the clients, for a sample of the requests that have just ended.
+ * Paints ticks and crosses that rise beside the icon of the part at which requests have just ended.
  * @param {Pen} pen
  * @param {FlowFrame} frame
  */
 export function paintArrivals(pen, { slide, traffic, layout, t }) {
   const { em } = pen;
-  const { parts, isDimmed } = traffic.excerpt;
-  const origins = [...parts.keys()].filter((part) => parts[part].kind === "clients");
-  // With several origins, the outcomes of the whole run belong to none of them.
-  if (origins.length !== 1 || isDimmed[origins[0]]) return null;
+  const { destination, excerpt } = traffic;
+  if (destination === null || excerpt.isDimmed[destination]) return null;
 
-  const { box, icon } = layout.cards[origins[0]];
+  const { box, icon } = layout.cards[destination];
   if (!icon || icon.x - box.x < em || icon.width < 1.5 * em) return null;
 
   const binLength = (slide.until - slide.from) / BIN_COUNT;

@@ -57,12 +57,15 @@ function paintTray(pen, { tray, box, caption }, t) {
     return { span, marker: markerOf(span), centre };
   });
 
+  const isUnlimited = tray.limit === null && tray.kind !== "waiting" && !isWorkers(tray);
   const radius = pitch * (isWorkers(tray) ? 0.25 : tray.kind === "waiting" ? 0.39 : 0.33);
   return shape(
     "g",
     { "data-tray": tray.kind },
     tray.kind === "waiting" && paintQueue(pen, box),
-    tray.kind !== "waiting" && !isWorkers(tray) && paintSlots(pen, cells, pitch),
+
+    tray.limit !== null && paintSlots(pen, cells, pitch),
+    isUnlimited && shape("rect", { ...box, rx: 0.25 * pen.em, fill: pen.theme.paper, stroke: pen.theme.line }),
     isWorkers(tray) && cells.map((centre, index) => paintWorker(pen, centre, pitch, shown[index]?.span, t)),
     paintDots(pen, shown, radius),
     caption && paintCaption(pen, tray, spans.length, caption),

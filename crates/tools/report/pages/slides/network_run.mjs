@@ -60,8 +60,13 @@ function buildRun(data, classes) {
     from: from_us / US_PER_MS,
     until: until_us / US_PER_MS,
   }));
+  /** @param {number[]} row */
+  const roleOfHeld = ([, , , typeIndex]) => {
+    const { kind, slots } = data.parts[data.span_types[typeIndex].from];
+    return slots === null && (kind === "server" || kind === "forwarder") ? "foreign" : "slot";
+  };
   const resources = [
-    ...data.held_slots.map((row) => buildSpan("slot", row)),
+    ...data.held_slots.map((row) => buildSpan(roleOfHeld(row), row)),
     ...data.abandoned_work.map((row) => buildSpan("abandoned", row)),
   ];
   const routes = data.span_types.filter(({ from, to }) => from !== to);
@@ -76,6 +81,9 @@ function markErrors(spans) {
   const passed = new Set();
   for (const span of spans.toReversed()) {
     const { kind, from, to, is_round_trip: isRoundTrip } = span.type;
+    // The client may note the error.
+    if (from === to && span.from === span.until) continue;
+
     const isOnWayBack = passed.size > 0 ? !passed.has(from) : to === spans[0].type.from;
     if (kind !== "distance" || isRoundTrip || !isOnWayBack) return;
 

@@ -3,11 +3,11 @@
 import { formatDuration, timeFormatOf } from "#slides/network_axis.mjs";
 import { layoutIconAndName, sum, wrapLabel } from "#slides/network_cards.mjs";
 import { cachedBySlide, excerptsOf, messagesOf, progressOf } from "#slides/network_run.mjs";
-import { classColour, ORANGE, paintIcon, paintLines, paintOutcome, placeText } from "#slides/network_shapes.mjs";
+import { classColour, kindColour, paintIcon, paintLines, paintOutcome, placeText } from "#slides/network_shapes.mjs";
 import { badge, dashes, emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
-/** @import { Excerpt, Period, Span, View } from "#slides/network.d.ts" */
+/** @import { Excerpt, Fault, Period, Request, Span, View } from "#slides/network.d.ts" */
 /** @import { Slide } from "#slides/types.d.ts" */
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
@@ -26,7 +26,10 @@ const ROW_HEIGHT = 1.4;
 /** The height of an arrow without a label. */
 const BARE_ROW_HEIGHT = 1.05;
 const ROOMY_STRETCH = 1.15;
-const MAX_ROW_STRETCH = 1.6;
+const MAX_ROW_STRETCH = 1.9;
+const MAX_HEAD_WIDTH = 10;
+/** The fraction of its way after which a lost message ends. */
+const LOST_AT = 0.88;
 const CLOCK_WIDTH = 2.7;
 const MAX_LIFELINE_SPACING = 22;
 
@@ -52,7 +55,7 @@ export const SEQUENCE_VIEW = {
       paint(pen, panel, t) {
         const excerpt = excerpts[panel];
         const { bounds } = lifelines[panel];
-        const { unit, format } = timeFormatOf(slide);
+        const { unit, formatPrecisely } = timeFormatOf(slide);
         const clock = { x: bounds.x - CLOCK_WIDTH * em, y: area.y, width: CLOCK_WIDTH * em, height: headHeight };
         const clockStyle = /** @type {const} */ ({ fill: pen.theme.faint, align: "right" });
 
@@ -65,7 +68,9 @@ export const SEQUENCE_VIEW = {
 
           // The clock shows when each step ends.
           const time =
-            row.until <= t && row.kind !== "fault" ? format(row.until - excerpt.requests[0].from) : previousTime;
+            row.until <= t && row.kind !== "fault"
+              ? formatPrecisely(row.until - excerpt.requests[0].from)
+              : previousTime;
           const clockLabel =
             time !== previousTime && label(pen, time, { ...clock, y: y - 1.1 * em, height: em }, clockStyle);
           previousTime = time;
@@ -86,7 +91,8 @@ export const SEQUENCE_VIEW = {
     const rows = shorten(rowsOf(slide)[panel], 40).filter((row) => isShown(row, slide, t) && row.kind !== "fault");
     return rows.map((row) => {
       const names = row.parts.map((part) => parts[part].label).join(" to ");
-      return [names, row.text].filter(Boolean).join(": ");
+      const isLost = row.kind === "message" && row.span.type.kind === "lost";
+      return [names, row.text, isLost && "lost"].filter(Boolean).join(": ");
     });
   },
 };
@@ -109,38 +115,62 @@ const heightOf = (rows) => sum(rows.map(({ text }) => (text ? ROW_HEIGHT : BARE_
  */
 const rowsOf = cachedBySlide((slide) =>
   excerptsOf(slide).map(({ requests, faults }) => {
-    /** @type {Row[]} */
-    const rows = faults.map(({ from, text, part, to }) => {
-      const start = Math.max(from, slide.from);
-      return { kind: "fault", from: start, until: start, text, parts: to === null ? [part] : [part, to] };
-    });
+    /** @param {Row} row */
+    const isDuringSlide = (row) =>
+      (slide.from <= row.from || slide.from < row.until) && isShown(row, slide, slide.until);
+    const rows = requests.flatMap((request) => rowsOfRequest(request, slide)).filter(isDuringSlide);
 
-    for (const { spans, outcome, from, until } of requests) {
-      rows.push(...spans.flatMap(rowsOfSpan));
-      if (outcome === "unfinished" || spans.length === 0) continue;
-      const text = `${outcome} after ${formatDuration(until - from)}`;
-      rows.push({ kind: outcome, from: until, until, text, parts: [spans[0].type.from] });
-    }
-    const sinceStart = rows.filter(({ from, until }) => slide.from <= from || slide.from < until);
-    return sinceStart.filter((row) => isShown(row, slide, slide.until)).sort((a, b) => a.from - b.from);
+    const involved = new Set(rows.flatMap(({ parts }) => parts));
+    const faultRows = faults.flatMap((fault) => rowsOfFault(fault, slide));
+    const relevant = faultRows.filter(({ parts }) => parts.every((part) => involved.has(part)));
+    return [...relevant, ...rows].sort((a, b) => a.from - b.from);
   }),
 );
 
 /**
- * @param {Span} span
+ * @param {Fault} fault
+ * @param {Period} slide
  * @returns {Row[]}
  */
-function rowsOfSpan(span) {
-  const { from, until, type } = span;
-  const duration = formatDuration(until - from);
+function rowsOfFault({ from, until, text, part, to }, slide) {
+  const parts = to === null ? [part] : [part, to];
+  const start = Math.max(from, slide.from);
+
+  /** @type {Row[]} */
+  const rows = [{ kind: "fault", from: start, until: start, text, parts }];
+  if (until < slide.until) rows.push({ kind: "note", from: until, until, text: "recovered", parts });
+  return rows;
+}
+
+/**
+ * @param {Request} request
+ * @param {Period} slide
+ */
+function rowsOfRequest({ spans, outcome, from, until }, slide) {
+  const rows = spans.flatMap((span) => rowsOfSpan(span, slide));
+  if (outcome !== "unfinished" && spans.length > 0) {
+    const text = `${outcome} after ${formatDuration(until - from)}`;
+    rows.push({ kind: outcome, from: until, until, text, parts: [spans[0].type.from] });
+  }
+  return rows;
+}
+
+/**
+ * @param {Span} span
+ * @param {Period} slide
+ * @returns {Row[]}
+ */
+function rowsOfSpan(span, slide) {
+  const { from, type } = span;
   if (type.from === type.to) {
-    const text = from < until ? `${type.label}, ${duration}` : type.label;
+    const until = Math.max(from, Math.min(span.until, slide.until));
+    const text = from < until ? `${type.label}, ${formatDuration(until - from)}` : type.label;
     return [{ kind: "note", from, until, text, parts: [type.from], span }];
   }
 
   return messagesOf(span).map((message) => {
     // The cross replaces the tracer's explanation, which follows a colon.
-    const text = type.kind === "lost" ? `${message.label.split(": ")[0]}, ${duration} lost` : message.label;
+    const text = type.kind === "lost" ? message.label.split(": ")[0] : message.label;
     const parts = [message.sender, message.receiver];
     return { kind: "message", from: message.from, until: message.until, text, parts, span };
   });
@@ -175,7 +205,7 @@ function placeLifelines({ parts }, rows, area, em) {
 
   const available = area.width - CLOCK_WIDTH * em;
   // The outer lifelines are nearer to the edges than to their neighbours, which leaves more room for the arrows.
-  const margin = Math.min(available / (2 * shown.length), 4.5 * em);
+  const margin = Math.min(available / (2 * shown.length), (MAX_HEAD_WIDTH / 2) * em);
   const gaps = Math.max(1, shown.length - 1);
   const spacing = Math.min(MAX_LIFELINE_SPACING * em, (available - 2 * margin) / gaps);
   const width = 2 * margin + spacing * gaps;
@@ -188,7 +218,7 @@ function placeLifelines({ parts }, rows, area, em) {
  * @param {Lifelines} lifelines
  * @param {number} em
  */
-const headWidth = ({ spacing }, em) => Math.min(9 * em, spacing) - 0.2 * em;
+const headWidth = ({ spacing }, em) => Math.min(MAX_HEAD_WIDTH * em, spacing) - 0.2 * em;
 
 /**
  * @param {Pen} pen
@@ -237,15 +267,9 @@ function paintRow(pen, row, box, { xs }, t) {
   if (row.kind === "served") return badge(pen, { text: row.text, tone: "good" }, textBox);
   if (row.kind === "failed" || row.kind === "fault") return badge(pen, { text: row.text, tone: "bad" }, textBox);
 
-  const colours = {
-    distance: theme.accent,
-    queueing: ORANGE,
-    processing: theme.good,
-    transfer: theme.vote,
-    lost: theme.bad,
-    idle: theme.faint,
-  };
-  const colour = row.span && colours[row.span.type.kind];
+  // An instant takes no time of any kind.
+  const isNeutral = row.from === row.until && row.span?.type.kind !== "lost";
+  const colour = row.kind === "note" && kindColour(pen, isNeutral ? "idle" : row.span.type.kind);
   const outline = { ...textBox, rx: 0.25 * pen.em };
   return [
     shape("rect", { ...outline, fill: theme.paper }),
@@ -268,11 +292,16 @@ function paintMessage(pen, row, box, [start, end], t) {
   const colour = isLost || row.span.role === "error" ? theme.bad : classColour(pen, row.span.requestClass);
   const y = box.y + box.height - 0.25 * em;
   const progress = progressOf(row, t);
-  const tip = start + (end - start) * (isLost ? Math.min(0.85, 3 * progress) : progress);
+  const tip = start + (end - start) * (isLost ? Math.min(LOST_AT, 3 * progress) : progress);
 
   const back = Math.sign(start - end) * 0.55 * em;
   const arrowhead = shape("path", { d: `M${tip} ${y}l${back} ${-0.24 * em}v${0.48 * em}z`, fill: colour });
-  const textBox = placeText(pen, row.text, { x: (start + end) / 2, y: y - 0.62 * em }, box);
+  const textBox = placeText(
+    pen,
+    row.text,
+    { x: start + ((end - start) * (isLost ? LOST_AT - 0.1 : 1)) / 2, y: y - 0.62 * em },
+    box,
+  );
   const line = {
     stroke: colour,
     "stroke-width": 0.1 * em,
@@ -285,6 +314,6 @@ function paintMessage(pen, row, box, [start, end], t) {
       label(pen, row.text, textBox, { fill: isLost ? theme.bad : theme.ink }),
     ],
     shape("path", { d: `M${start} ${y}H${isLost ? tip : tip + back / 2}`, ...line }),
-    isLost && 3 * progress >= 0.85 ? paintOutcome(pen, "failed", { x: tip, y }, 0.65 * em) : arrowhead,
+    isLost && 3 * progress >= LOST_AT ? paintOutcome(pen, "failed", { x: tip, y }, 0.65 * em) : arrowhead,
   ];
 }

@@ -1,9 +1,9 @@
 // The dots, icons and legends of which the pictures of traced requests consist.
 import { boxAround, centreOf } from "#viewer/cluster_layout.mjs";
-import { label, textWidth } from "#viewer/cluster_shapes.mjs";
+import { dashes, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
-/** @import { PartKind } from "#json" */
+/** @import { PartKind, SpanKind } from "#json" */
 /** @import { Dot, LegendEntry, Marker, RequestClass } from "#slides/network.d.ts" */
 /** @import { DiagramTheme, Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box, Point } from "#viewer/types/dom.d.ts" */
@@ -11,8 +11,8 @@ import { shape } from "#viewer/svg_tree.mjs";
 /** The height of a line of text, in multiples of the font size. */
 export const LINE = 1.25;
 /** The colour of retries and of time in a queue. It suits both themes. */
-export const ORANGE = "#e8890c";
-const ABANDONED_GREY = "#98a2b1";
+const ORANGE = "#e8890c";
+const GREY = "#98a2b1";
 
 /** @type {(keyof DiagramTheme)[]} */
 const CLASS_COLOURS = ["accent", "vote", "warn", "good", "ink"];
@@ -27,8 +27,12 @@ const CLASS_OUTLINES = [
   (r) => `m0 ${-r}l${round(1.1 * r)} ${2 * r}h${round(-2.2 * r)}z`,
 ];
 
-/** @param {number} r */
-const errorOutline = (r) => `m0 ${r}l${r} ${-2 * r}h${-2 * r}z`;
+/** @type {Partial<Record<Marker["state"], (r: number) => string>>} */
+const STATE_OUTLINES = {
+  error: (r) => `m0 ${r}l${r} ${-2 * r}h${-2 * r}z`,
+  idle: (r) => `m${-r} ${-r}h${2 * r}v${2 * r}h${-2 * r}z`,
+};
+const DOT_SIZES = { first: 1, retry: 0.78, abandoned: 0.78, foreign: 0.78, idle: 0.9, error: 1.3 };
 
 /** The strokes of each icon, in a square of 24 units. */
 const ICONS = {
@@ -39,6 +43,8 @@ const ICONS = {
   pool: "M3.5 3.5h7v7h-7zM13.5 3.5h7v7h-7zM3.5 13.5h7v7h-7zM13.5 13.5h7v7h-7z",
 };
 const ICON_SIZE = 24;
+
+const BAR_THICKNESSES = { distance: 0.45, queueing: 0.9, processing: 1, transfer: 0.75, lost: 0.9, idle: 0.15 };
 
 const LEGEND_SYMBOL_WIDTH = 0.9;
 const LEGEND_GAP = 0.6;
@@ -60,8 +66,16 @@ const NUMBER_FORMAT = new Intl.NumberFormat("en");
 export const classColour = ({ theme }, { style }) => theme[CLASS_COLOURS[style % CLASS_COLOURS.length]];
 
 /**
- * Paints the dots of requests, with one path for all that look alike. A retry is hollow, abandoned work is small
- * and grey, and an error is a red triangle.
+ * @param {Pen} pen
+ * @param {SpanKind} kind
+ */
+export function kindColour({ theme }, kind) {
+  const { accent, good, vote, bad, faint } = theme;
+  return { distance: accent, queueing: ORANGE, processing: good, transfer: vote, lost: bad, idle: faint }[kind];
+}
+
+/**
+ * Paints the dots of requests, with one path for all that look alike.
  * @param {Pen} pen
  * @param {Dot[]} dots
  * @param {number} radius
@@ -74,12 +88,14 @@ export function paintDots(pen, dots, radius) {
     const style = {
       first: { fill: colour },
       retry: { fill: pen.theme.paper, stroke: requestClass.name ? colour : ORANGE, "stroke-width": radius * 0.55 },
-      abandoned: { fill: ABANDONED_GREY },
+      abandoned: { fill: GREY },
+      foreign: { fill: GREY },
+      idle: { fill: ORANGE },
       error: { fill: pen.theme.bad },
     }[state];
 
-    const size = round(radius * { first: 1, retry: 0.78, abandoned: 0.78, error: 1.3 }[state]);
-    const outline = state === "error" ? errorOutline : CLASS_OUTLINES[requestClass.style % CLASS_OUTLINES.length];
+    const size = round(radius * DOT_SIZES[state]);
+    const outline = STATE_OUTLINES[state] ?? CLASS_OUTLINES[requestClass.style % CLASS_OUTLINES.length];
     const d = group.map(({ centre }) => `M${round(centre.x)} ${round(centre.y)}${outline(size)}`).join("");
     return shape("path", { d, ...style, "data-dots": state });
   });
@@ -192,3 +208,27 @@ export const markerEntry = (text, marker) => ({
   text,
   paintSymbol: (pen, box) => paintDots(pen, [{ marker, centre: centreOf(box) }], box.width * 0.42),
 });
+
+/**
+ * Paints the bars of spans of one kind. The kinds differ in thickness and outline as well as in colour.
+ * @param {Pen} pen
+ * @param {SpanKind} kind
+ * @param {Box[]} boxes
+ */
+export function paintBars(pen, kind, boxes) {
+  const thickness = BAR_THICKNESSES[kind];
+  const bars = boxes.map(({ x, y, width, height }) => {
+    const top = y + (height * (1 - thickness)) / 2;
+    return `M${round(x)} ${round(top)}h${round(width)}v${round(height * thickness)}h${round(-width)}z`;
+  });
+
+  const colour = kindColour(pen, kind);
+  const outline = (kind === "queueing" || kind === "lost") && {
+    "fill-opacity": kind === "lost" ? 0.25 : 0.45,
+    stroke: colour,
+    "stroke-width": Math.min(0.06 * pen.em, boxes[0].height / 8),
+    "stroke-dasharray": kind === "lost" && dashes(pen),
+    "stroke-linecap": "butt",
+  };
+  return shape("path", { d: bars.join(""), fill: colour, ...outline });
+}

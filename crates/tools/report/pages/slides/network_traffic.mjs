@@ -12,7 +12,7 @@ const TRAY_KINDS = ["slots", "waiting", "working"];
 /** A message is drawn for at least this fraction of its slide. A real one can take less time than a frame. */
 const MIN_FLIGHT_FRACTION = 0.08;
 /** The number of messages that are drawn at a time on the busiest link, in both directions together. */
-const MAX_FLIGHTS = 14;
+const MAX_FLIGHTS = 11;
 
 /**
  * Returns the traffic of each panel of a slide.
@@ -35,6 +35,7 @@ export const trafficOf = cachedBySlide((slide) => {
     trays: trays[panel],
     links: buildLinks(slide, excerpt.parts, records[panel], stride),
     outcomes: { served: endTimes(slide, excerpt, "served"), failed: endTimes(slide, excerpt, "failed") },
+    destination: findDestination(excerpt),
     markers: findMarkers(spans[panel]),
   }));
 });
@@ -60,7 +61,8 @@ export function countUntil(times, t) {
  * @returns {Marker}
  */
 export function markerOf({ requestClass, role, type }) {
-  if (role === "abandoned" || role === "error") return { requestClass, state: role };
+  if (role === "slot" && type.kind === "idle") return { requestClass, state: "idle" };
+  if (role !== "request" && role !== "slot") return { requestClass, state: role };
   return { requestClass, state: type.is_retry ? "retry" : "first" };
 }
 
@@ -121,6 +123,7 @@ function peakCount(items, period) {
  */
 function trayKindOf({ role, type }, part, reportsSlots) {
   if (role === "slot") return "slots";
+  if (role === "foreign") return "waiting";
 
   const isWork = type.kind === "processing" || type.kind === "transfer";
   if (part.slots !== null && !reportsSlots && (isWork || part.kind === "queue")) return "slots";
@@ -128,11 +131,11 @@ function trayKindOf({ role, type }, part, reportsSlots) {
 }
 
 /**
- * Orders a tray from its front. Abandoned work has been there for longer than the requests whose clients still wait.
+ * Orders a tray from its front. Abandoned and foreign work was there before the requests that wait behind it.
  * @param {Span} a
  * @param {Span} b
  */
-const compareInTray = (a, b) => Number(b.role === "abandoned") - Number(a.role === "abandoned") || a.from - b.from;
+const compareInTray = (a, b) => Number(a.role === "request") - Number(b.role === "request") || a.from - b.from;
 
 /**
  * Returns the trays of each part of each panel.
@@ -257,6 +260,15 @@ function endTimes(slide, { requests }, outcome) {
   return sorted(ended.filter((t) => slide.from < t && t <= slide.until));
 }
 
+/** @param {Excerpt} excerpt */
+function findDestination({ requests, parts }) {
+  const served = requests.filter(({ outcome, spans }) => outcome === "served" && spans.length > 0);
+  const lastTypes = served.map(({ spans }) => spans.at(-1).type);
+  const ends = new Set(lastTypes.map((type) => (type.is_round_trip ? type.from : type.to)));
+  const candidates = ends.size > 0 ? [...ends] : [...parts.keys()].filter((part) => parts[part].kind === "clients");
+  return candidates.length === 1 ? candidates[0] : null;
+}
+
 /** @param {Span[]} spans */
 function findMarkers(spans) {
   /** @type {Traffic["markers"]} */
@@ -268,8 +280,10 @@ function findMarkers(spans) {
 
   for (const span of spans) {
     const marker = markerOf(span);
-    if (marker.state !== "first") note(marker.state, marker, span.from);
-    if (marker.requestClass.name) note(marker.requestClass.name, { ...marker, state: "first" }, span.from);
+    const isNamedByModel = marker.state === "foreign" || marker.state === "idle";
+    if (marker.state !== "first") note(isNamedByModel ? span.type.label : marker.state, marker, span.from);
+    if (marker.requestClass.name && !isNamedByModel)
+      note(marker.requestClass.name, { ...marker, state: "first" }, span.from);
   }
   return markers;
 }

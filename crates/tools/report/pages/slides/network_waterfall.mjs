@@ -1,5 +1,5 @@
 // The waterfall view: a row of bars for each request or, if there is only one request, for each of its spans.
-import { formatDuration, paintAxis, xOf } from "#slides/network_axis.mjs";
+import { formatDuration, paintAxis, timeFormatOf, xOf } from "#slides/network_axis.mjs";
 import { sum } from "#slides/network_cards.mjs";
 import { excerptsOf, touches } from "#slides/network_run.mjs";
 import {
@@ -7,13 +7,12 @@ import {
   LINE,
   legendHeight,
   markerEntry,
-  ORANGE,
+  paintBars,
   paintDots,
   paintLegend,
   paintOutcome,
-  round,
 } from "#slides/network_shapes.mjs";
-import { dashes, emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
+import { emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
 /** @import { SpanKind } from "#json" */
@@ -22,7 +21,7 @@ import { shape } from "#viewer/svg_tree.mjs";
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
 /** @typedef {{ name: string, spans: Span[], request?: Request }} Row */
-/** @typedef {{ slide: Period, excerpt: Excerpt, chart: Box, rowHeight: number, t: number }} Moment */
+/** @typedef {{ slide: Period, excerpt: Excerpt, layout: ReturnType<typeof layOut>, t: number }} Frame */
 
 /** @type {Record<SpanKind, string>} */
 const KIND_NAMES = {
@@ -45,47 +44,24 @@ const MAX_ROW = 2;
 /** @type {View} */
 export const WATERFALL_VIEW = {
   arrange(slide, area, em) {
-    const excerpts = excerptsOf(slide);
-    const isSingle = excerpts.every(({ requests }) => requests.length === 1);
-    const hasStages = excerpts.some(({ requests }) => requests[0].spans.some(({ type }) => type.stage));
-    /** @type {(panel: number, rows: Row[], t: number) => LegendEntry[]} */
-    const legendAt = (panel, rows, t) => (isSingle && !hasStages ? [] : legendOf(slide, excerpts[panel], rows, t));
-
-    // The legend is measured with a row missing, so that it has room for the note about a sample.
-    const allRows = excerpts.map(({ requests }) => requestRows(requests, Infinity));
-    const mayBeSampled = allRows.some((rows) => rows.length * MIN_ROW * em > area.height / 2);
-    const legends = allRows.map((rows, panel) => legendAt(panel, mayBeSampled ? rows.slice(1) : rows, slide.until));
-    const top = legendHeight(legends, area.width, em) + 0.2 * em;
-    const height = area.height - top - LINE * em;
-
-    const panels = excerpts.map(({ requests }) =>
-      isSingle
-        ? spanRows(slide, requests[0], Math.floor(height / (MIN_TEXT_ROW * em)))
-        : requestRows(requests, Math.floor(height / (MIN_ROW * em))),
-    );
-    const rowCount = Math.max(...panels.map((rows) => rows.length));
-    const rowHeight = Math.min(MAX_ROW * em, height / rowCount);
-    const hasText = rowHeight >= MIN_TEXT_ROW * em - 0.01;
-
-    const names = panels.flat().map(({ name }) => (name ? textWidth({ em }, name) : 0));
-    const hasClasses = !isSingle && excerpts.some((excerpt) => classesOf(excerpt).length > 1);
-    const left = isSingle ? Math.min(0.48 * area.width, 0.95 * Math.max(...names)) : Number(hasClasses) * em;
-    const right = hasText ? 4.7 * em : em;
-    const chart = { x: area.x + left, y: area.y + top, width: area.width - left - right, height: rowHeight * rowCount };
-
+    const layout = layOut(slide, area, em);
+    const { chart, rowHeight, legend } = layout;
     return {
-      fits: !isSingle || 0.85 * Math.max(...names) <= left,
-      isRoomy: rowHeight >= ROOMY_ROW * em && Math.max(...names) <= left / 0.95 + 0.01 && top < 2 * LINE * em,
+      fits: layout.fits,
+      isRoomy: layout.isRoomy,
       paint(pen, panel, t) {
-        const excerpt = excerpts[panel];
-        const moment = { slide, excerpt, chart, rowHeight, t };
-        const rows = panels[panel].map((row, index) => {
+        const excerpt = excerptsOf(slide)[panel];
+        const frame = { slide, excerpt, layout, t };
+        const rows = layout.panels[panel].map((row, index) => {
           const box = { ...area, y: chart.y + index * rowHeight, height: rowHeight };
           const hasStarted = (row.spans[0] ?? row.request).from < t || t >= slide.until;
-          return hasStarted && paintRow(pen, moment, row, box, { hasText, hasClasses });
+          return (hasStarted || layout.hasStages) && paintRow(pen, frame, row, box);
         });
+
+        const heading = { x: area.x + area.width - 2 * em, y: chart.y - LINE * em, width: 2 * em, height: LINE * em };
         return [
-          paintLegend(pen, legendAt(panel, panels[panel], t), area),
+          layout.hasLegend && paintLegend(pen, newEntries(slide, layout.panels, panel, t), legend),
+          layout.hasText && label(pen, timeFormatOf(slide).unit, heading, { fill: pen.theme.faint, align: "right" }),
           paintAxis(pen, chart, { period: slide, origin: slide.from, faults: excerpt.faults, t }),
           rows,
         ];
@@ -104,6 +80,58 @@ export const WATERFALL_VIEW = {
     return [`Time spent by ${requests.length} of the ${noun}`, ...times, `${served} served and ${failed} failed`];
   },
 };
+
+/**
+ * @param {Slide} slide
+ * @param {Box} area
+ * @param {number} em
+ */
+function layOut(slide, area, em) {
+  const excerpts = excerptsOf(slide);
+  const isSingle = excerpts.every(({ requests }) => requests.length === 1);
+  const hasStages = isSingle && excerpts.some(({ requests }) => requests[0].spans.some(({ type }) => type.stage));
+  // The name of a span explains its bar.
+  const hasLegend = hasStages || !isSingle;
+  const legend = { ...area, width: area.width - 2 * em };
+
+  // The rows and their legend depend on each other, so the legend gets another line until it fits.
+  let top = (LINE + 0.2) * em;
+  let panels = rowsOf(slide, area.height - top - LINE * em, em);
+  /** @type {() => LegendEntry[][]} */
+  const legends = () => panels.map((_, panel) => newEntries(slide, panels, panel, slide.until));
+  while (hasLegend && legendHeight(legends(), legend.width, em) > top) {
+    top += LINE * em;
+    panels = rowsOf(slide, area.height - top - LINE * em, em);
+  }
+
+  const rowCount = Math.max(...panels.map((rows) => rows.length));
+  const rowHeight = Math.min(MAX_ROW * em, (area.height - top - LINE * em) / rowCount);
+  const hasText = rowHeight >= MIN_TEXT_ROW * em - 0.01;
+  const hasClasses = !isSingle && excerpts.some((excerpt) => classesOf(excerpt).length > 1);
+
+  const namesWidth = Math.max(...panels.flat().map(({ name }) => 0.95 * textWidth({ em }, name)));
+  const left = isSingle ? Math.min(0.48 * area.width, namesWidth) : Number(hasClasses) * em;
+  const right = (hasText ? 3.9 : 1) * em;
+  const chart = { x: area.x + left, y: area.y + top, width: area.width - left - right, height: rowHeight * rowCount };
+
+  const fits = !isSingle || 0.9 * namesWidth <= left;
+  const isRoomy = rowHeight >= ROOMY_ROW * em && top < 2 * LINE * em;
+  return { fits, isRoomy, panels, chart, legend, rowHeight, hasStages, hasLegend, hasText, hasClasses };
+}
+
+/**
+ * Returns the rows of each panel that fit into a height.
+ * @param {Slide} slide
+ * @param {number} height
+ * @param {number} em
+ */
+function rowsOf(slide, height, em) {
+  const selections = excerptsOf(slide).map(({ requests }) => requests);
+  if (selections.every((requests) => requests.length === 1)) {
+    return selections.map(([request]) => spanRows(slide, request, Math.floor(height / (MIN_TEXT_ROW * em))));
+  }
+  return selections.map((requests) => requestRows(requests, Math.max(1, Math.floor(height / (MIN_ROW * em)))));
+}
 
 /**
  * @param {Period[]} spans
@@ -161,6 +189,19 @@ const retriesOf = (spans) =>
   });
 
 /**
+ * Returns the entries of a panel's legend that the first panel lacks, or all of them for that one.
+ * @param {Slide} slide
+ * @param {Row[][]} panels
+ * @param {number} panel
+ * @param {number} t
+ */
+function newEntries(slide, panels, panel, t) {
+  const excerpts = excerptsOf(slide);
+  const explained = panel > 0 ? legendOf(slide, excerpts[0], panels[0], slide.until).map(({ text }) => text) : [];
+  return legendOf(slide, excerpts[panel], panels[panel], t).filter(({ text }) => !explained.includes(text));
+}
+
+/**
  * Returns the entries for what has appeared by time `t`.
  * @param {Slide} slide
  * @param {Excerpt} excerpt
@@ -197,45 +238,13 @@ function legendOf(slide, excerpt, rows, t) {
 }
 
 /**
- * Paints the bars of spans of one kind. The kinds differ in thickness and outline as well as in colour.
  * @param {Pen} pen
- * @param {SpanKind} kind
- * @param {Box[]} boxes
- */
-function paintBars(pen, kind, boxes) {
-  const { theme } = pen;
-  const outline = { "stroke-width": Math.min(0.06 * pen.em, boxes[0].height / 8), "stroke-linecap": "butt" };
-  const { thickness, ...style } = {
-    distance: { thickness: 0.45, fill: theme.accent },
-    queueing: { thickness: 0.9, fill: ORANGE, "fill-opacity": 0.45, stroke: ORANGE, ...outline },
-    processing: { thickness: 1, fill: theme.good },
-    transfer: { thickness: 0.75, fill: theme.vote },
-    lost: {
-      thickness: 0.9,
-      fill: theme.bad,
-      "fill-opacity": 0.25,
-      stroke: theme.bad,
-      "stroke-dasharray": dashes(pen),
-      ...outline,
-    },
-    idle: { thickness: 0.15, fill: theme.faint },
-  }[kind];
-
-  const bars = boxes.map(({ x, y, width, height }) => {
-    const top = y + (height * (1 - thickness)) / 2;
-    return `M${round(x)} ${round(top)}h${round(width)}v${round(height * thickness)}h${round(-width)}z`;
-  });
-  return shape("path", { d: bars.join(""), ...style });
-}
-
-/**
- * @param {Pen} pen
- * @param {Moment} moment
+ * @param {Frame} frame
  * @param {Row} row
  * @param {Box} box
- * @param {{ hasText: boolean, hasClasses: boolean }} columns
  */
-function paintRow(pen, { slide, excerpt, chart, t }, { name, spans, request }, box, { hasText, hasClasses }) {
+function paintRow(pen, { slide, excerpt, layout, t }, { name, spans, request }, box) {
+  const { chart, hasText, hasClasses } = layout;
   const { theme, em } = pen;
   const y = box.y + box.height / 2;
   const barHeight = Math.min(em, 0.76 * box.height);
@@ -271,7 +280,7 @@ function paintRow(pen, { slide, excerpt, chart, t }, { name, spans, request }, b
   const markSize = Math.min(0.65 * em, Math.max(0.3 * em, barHeight));
   const markX = xOf(chart, slide, request?.until ?? t) + 0.2 * em + markSize / 2;
   const duration = request ? Math.min(t, request.until) - request.from : timeSpent(spans, t);
-  const durationX = chart.x + chart.width + 0.8 * em;
+  const durationX = chart.x + chart.width + 0.9 * em;
   const durationBox = { ...box, x: durationX, width: box.x + box.width - durationX };
   const style = { fill: outcome === "failed" ? theme.bad : theme.ink, isBold: Boolean(name && request) };
   return shape(
@@ -282,7 +291,7 @@ function paintRow(pen, { slide, excerpt, chart, t }, { name, spans, request }, b
     paintDots(pen, dots, Math.min(0.33 * em, 0.48 * box.height)),
     outcome !== "unfinished" && paintOutcome(pen, outcome, { x: markX, y }, markSize),
     hasText &&
-      (request || duration > 0) &&
-      label(pen, formatDuration(duration), durationBox, { ...style, align: "right" }),
+      duration > 0 &&
+      label(pen, timeFormatOf(slide).formatPrecisely(duration), durationBox, { ...style, align: "right" }),
   );
 }

@@ -28,6 +28,9 @@ const TYPICAL_CHARACTER_WIDTH = 0.6;
 /** From this code point on, most characters are square: East Asian scripts and emoji. */
 const FIRST_SQUARE_CHARACTER = 0x2e80;
 
+/** Any space but that between a number and its unit. */
+const BREAKABLE_SPACE = /(?<!\d) | (?!(?:ms|s|%)(?!\p{L}))/u;
+
 /** The attributes whose text is a list of numbers. */
 const GEOMETRY_ATTRIBUTES = new Set(["d", "points", "stroke-dasharray"]);
 /** @type {Record<string, string>} */
@@ -54,7 +57,7 @@ export function estimateTextWidth(text, fontSize) {
  * @param {number} fontSize
  */
 export function wrapLines(text, width, fontSize) {
-  const [firstWord, ...words] = text.split(" ");
+  const [firstWord, ...words] = text.split(BREAKABLE_SPACE);
   const lines = [firstWord];
   for (const word of words) {
     const longer = `${lines.at(-1)} ${word}`;
