@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { drawFrame, HEIGHT, WIDTH } from "#slides/frame.mjs";
-import { figureSize } from "#slides/network_figure.mjs";
+import { figureSize, PHONE_WIDTH, requiredHeight } from "#slides/network_figure.mjs";
 import { describeNetwork, paintNetwork } from "#slides/network_picture.mjs";
 import { paceSlide } from "#slides/pacing.mjs";
 import { decodeSlides } from "#slides/presentation.mjs";
@@ -14,8 +14,7 @@ import { decodePageData, NETWORK_LESSONS, readPageData } from "./pages.mjs";
 const GENERATED_SEEDS = Array.from({ length: 30 }, (_, seed) => seed);
 /** The fractions of a slide's period at which it is checked. */
 const MOMENTS = [0, 0.23, 0.61, 1];
-const PAGE = figureSize(560, 373);
-const PHONE = figureSize(358, 238);
+const PAGE = figureSize(395, 470);
 
 /** Returns a shape's descendants that have an attribute, or that match a predicate. */
 function findAll(content, wanted) {
@@ -68,7 +67,8 @@ function findLayoutProblems(picture, { width, height }, minFontSize) {
 /** Returns the pictures of a slide at one moment: on a projector, in a page and on a phone. */
 function picturesOf(slide, playhead) {
   const frame = drawFrame({ slide, phase: "result" }, { playhead });
-  const figures = [PAGE, PHONE].flatMap((size) =>
+  const phone = figureSize(PHONE_WIDTH, requiredHeight(slide));
+  const figures = [PAGE, phone].flatMap((size) =>
     slide.panels.map((_, panel) => ({ picture: paint(slide, panel, playhead, size), size, minFontSize: 12 })),
   );
   return [{ picture: frame, size: { width: WIDTH, height: HEIGHT }, minFontSize: 18 }, ...figures];

@@ -26,14 +26,18 @@ test("a frame does not depend on the result until its slide has stopped", () => 
 
 const textsOf = (content) => (typeof content === "string" ? [content] : content.children.flatMap(textsOf));
 
+/** Returns the words of a frame. Numbers are not read as words, and the labels of traced requests are read only once. */
+function wordsOf(step) {
+  const lines = textsOf(drawFrame(step)).map((text) => text.match(/\S*\p{L}\S*/gu)?.join(" ") ?? "");
+  const read = step.slide.network ? [...new Set(lines)] : lines;
+  return read.join(" ").match(/\S+/g);
+}
+
 const lessons = [...LESSONS_WITH_SLIDES, ...NETWORK_LESSONS];
 for (const name of ["first-class", ...lessons.map((lesson) => `lesson-${lesson}`)]) {
   test(`no frame of ${name} has more than ${MAX_WORDS} words, labels included`, async () => {
     for (const step of (await decodeSlides(readPageData(name))).flatMap(stepsOf)) {
-      // The numbers in a table of logs are not read as words.
-      const words = textsOf(drawFrame(step))
-        .join(" ")
-        .match(/\S*\p{L}\S*/gu);
+      const words = wordsOf(step);
       assert.ok(words.length <= MAX_WORDS, `${words.length} words in the ${step.phase} of slide ${step.slide.number}`);
     }
   });

@@ -91,6 +91,8 @@ export interface Link {
   ends: [number, number];
   /** The sorted times at which a request first used the link during the slide. */
   uses: number[];
+  /** The sorted times of all messages from the first end during the slide, including retries. */
+  sent: number[];
   /** The links to similar parts from the same one, including this link. */
   alternatives: Link[];
   /** A sample of the messages, each with the period in which it is drawn. */

@@ -1,5 +1,6 @@
 // Shows one panel of a slide with traced requests in a page. The picture fills its element and follows the page's theme.
-import { describeNetwork, paintNetwork } from "#slides/network_picture.mjs";
+import { describeNetwork, fitsInto, paintNetwork } from "#slides/network_picture.mjs";
+import { cachedBySlide } from "#slides/network_run.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { renderShape, shape } from "#viewer/svg_tree.mjs";
 import { PAGE_THEME } from "#viewer/theme.mjs";
@@ -9,8 +10,11 @@ import { PAGE_THEME } from "#viewer/theme.mjs";
 const MIN_FONT_SIZE = 12;
 const MAX_FONT_SIZE = 20;
 /** The size of a panel that suits most runs, in multiples of the font size. */
-const TYPICAL_WIDTH = 29;
+const TYPICAL_WIDTH = 27;
 const TYPICAL_HEIGHT = 19;
+/** The width of a panel on a phone, and the heights that it may ask for, in pixels. */
+export const PHONE_WIDTH = 358;
+const PHONE_HEIGHTS = [170, 190, 210, 230, 260, 300];
 
 /**
  * Returns the size and the font sizes of a panel in a page.
@@ -22,6 +26,15 @@ export function figureSize(width, height) {
   const usual = Math.max(MIN_FONT_SIZE, Math.min(MAX_FONT_SIZE, fitting));
   return { width, height, fontSizes: { min: MIN_FONT_SIZE, usual, max: MAX_FONT_SIZE } };
 }
+
+/**
+ * Returns the least height at which a slide's panels fit on a phone, or the usual one if no height is enough.
+ * @type {(slide: Slide) => number}
+ */
+export const requiredHeight = cachedBySlide((slide) => {
+  const fitting = PHONE_HEIGHTS.find((height) => fitsInto(slide, figureSize(PHONE_WIDTH, height)));
+  return fitting ?? TYPICAL_HEIGHT * MIN_FONT_SIZE;
+});
 
 /** A picture of traced requests in a page. Insert `element`, give it a height, and call `show` for each frame. */
 export class NetworkFigure {
@@ -42,6 +55,7 @@ export class NetworkFigure {
    */
   show(slide, panel, playhead) {
     this.#shown = [slide, panel, playhead];
+    this.element.style.minHeight = `${requiredHeight(slide)}px`;
     const { clientWidth: width, clientHeight: height } = this.element;
     // A hidden element is drawn when it gets a size.
     if (!width || !height) return;

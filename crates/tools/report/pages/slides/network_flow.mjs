@@ -35,7 +35,7 @@ export const FLOW_VIEW = {
       ({ cardsHeight }) => cardsHeight >= candidates[0].cardsHeight,
     );
 
-    const mostUses = Math.max(1, ...panels.flatMap(({ links }) => links.map(({ uses }) => uses.length)));
+    const mostSent = Math.max(1, ...panels.flatMap(({ links }) => links.map(({ sent }) => sent.length)));
     const bins = panels.flatMap((traffic) => binOutcomes(traffic, slide, slide.until));
     const fullBin = Math.max(1, ...bins.map(({ served, failed }) => served + failed));
     // Only a long period is worth the clock of the whole run.
@@ -50,7 +50,7 @@ export const FLOW_VIEW = {
         const faults = traffic.excerpt.faults.filter(({ from, until }) => slide.from < from || until < slide.until);
         const frame = { slide, traffic, layout: layouts[panel], area: diagram, t };
         return [
-          traffic.links.map((_, index) => paintLink(pen, frame, index, mostUses)),
+          traffic.links.map((_, index) => paintLink(pen, frame, index, mostSent)),
           paintParts(pen, frame),
           paintLinkLabels(pen, frame),
           paintArrivals(pen, frame),

@@ -16,6 +16,9 @@ const SHARE_COLUMN_GAP = 3.4;
 const GOOD_COLUMN_GAP = 3.5;
 const MAX_COLUMN_GAP = 16;
 const MIN_ROW_GAP = 0.2;
+const GOOD_ROW_GAP = 0.6;
+/** Gaps grow only between cards of at least this height, which have room for a large icon. */
+const TALL_CARD = 4.1;
 const MAX_ROW_GAP = 1.6;
 /** The height above a card for the label of its fault. */
 const BADGE_HEIGHT = 1.15;
@@ -70,7 +73,13 @@ export function layoutFlow(traffic, area, em) {
   const paths = traffic.links.map((link) => routeLink(link, cards, columnOf, area, em));
   const fits = hasWidth && columns.every(({ rowHeight }) => rowHeight >= MIN_CARD_HEIGHT * em);
   const hasIcons = cards.every(({ icon, name }) => icon && icon.y < name.box.y - em);
-  return { fits, isRoomy: hasIcons && gaps.slice(1, -1).every((gap) => gap >= GOOD_COLUMN_GAP * em), cards, paths };
+  return {
+    fits,
+    isRoomy:
+      hasIcons && columns.every(({ isEntered }, index) => !isEntered || gaps[index] >= 2 * GOOD_COLUMN_GAP * em - 0.01),
+    cards,
+    paths,
+  };
 }
 
 /**
@@ -92,11 +101,14 @@ function measureColumn({ excerpt, trays, links }, columnOf, column, areaHeight, 
   const reaches = links.map(({ ends }) => ends.map((part) => columnOf[part]).sort((a, b) => a - b));
   const isPassed = reaches.some(([first, last]) => first < column && column < last);
   const hasOwnLink = reaches.some(([first, last]) => first === column && last === column);
+  const isEntered = reaches.some(([first, last]) => first < column && column <= last);
   const hasShares = links.some(({ ends, alternatives }) => columnOf[ends[1]] === column && alternatives.length > 1);
 
   const height = areaHeight - (isPassed ? LANE * em : 0);
   const badgesHeight = members.filter(({ hasFault }) => hasFault).length * BADGE_HEIGHT * em;
-  const rowHeight = (height - badgesHeight - (members.length - 1) * MIN_ROW_GAP * em) / members.length;
+  const pitch = (height - badgesHeight) / members.length;
+  const rowGap = Math.max(MIN_ROW_GAP * em, Math.min(GOOD_ROW_GAP * em, pitch - TALL_CARD * em));
+  const rowHeight = pitch - (rowGap * (members.length - 1)) / members.length;
   const sizes = members.map(({ contents }) => measureCard(contents, rowHeight, em));
   return {
     members,
@@ -104,6 +116,7 @@ function measureColumn({ excerpt, trays, links }, columnOf, column, areaHeight, 
     badgesHeight,
     rowHeight,
     hasOwnLink,
+    isEntered,
     leastGap: column === 0 ? 0 : (hasShares ? SHARE_COLUMN_GAP : MIN_COLUMN_GAP) * em,
     leastWidth: Math.max(...sizes.map(({ least }) => least)),
     idealWidth: Math.max(...sizes.map(({ least, ideal }) => Math.max(least, ideal))),
@@ -133,7 +146,7 @@ function divideWidth(columns, total, em) {
     return lengths.map((length, index) => length + fraction * wanted[index]);
   };
   /** @param {number} gap */
-  const innerGaps = (gap) => gaps.map((_, index) => (index === 0 || index === columns.length ? 0 : gap * em));
+  const innerGaps = (gap) => gaps.map((_, index) => (columns[index]?.isEntered ? gap * em : 0));
   const idealWidths = columns.map(({ idealWidth }) => idealWidth);
   const halfway = idealWidths.map((ideal, index) => (ideal + widths[index]) / 2);
 

@@ -26,13 +26,13 @@ const faultOf = ({ slide, traffic, t }, { ends }) =>
   );
 
 /**
- * Paints a link, whose width grows with the requests that have used it, and the messages on it.
+ * Paints a link, whose width grows with the messages that it has carried, and the messages on it.
  * @param {Pen} pen
  * @param {FlowFrame} frame
  * @param {number} index
- * @param {number} mostUses
+ * @param {number} mostSent
  */
-export function paintLink(pen, frame, index, mostUses) {
+export function paintLink(pen, frame, index, mostSent) {
   const { theme, em } = pen;
   const { slide, traffic, layout, t } = frame;
   const link = traffic.links[index];
@@ -41,7 +41,7 @@ export function paintLink(pen, frame, index, mostUses) {
   const curves = path.map(([, ...points]) => `C${points.map(({ x, y }) => `${round(x)} ${round(y)}`).join(" ")}`);
   const d = `M${round(path[0][0].x)} ${round(path[0][0].y)}${curves.join("")}`;
   // The width shows a rate. The least progress keeps the first few requests from filling it.
-  const load = Math.min(1, countUntil(link.uses, t) / (mostUses * Math.max(0.2, progressOf(slide, t))));
+  const load = Math.min(1, countUntil(link.sent, t) / (mostSent * Math.max(0.2, progressOf(slide, t))));
   const line = faultOf(frame, link)
     ? { stroke: theme.bad, "stroke-dasharray": dashes(pen) }
     : { stroke: theme.faint, "stroke-width": 0.04 * em };
@@ -133,7 +133,9 @@ export function paintLinkLabels(pen, frame) {
     if (!fault) return null;
 
     const middle = pointOnPath(layout.paths[index], 0.5);
-    const offsets = [1.3, 0, 2, 3, 4, 5, 6].flatMap((offset) => [-offset * em, offset * em]);
+    // The side that faces away from the middle of the picture has fewer other links.
+    const outward = middle.y > area.y + area.height / 2 + em ? em : -em;
+    const offsets = [1.2, 2, 3, 4, 5, 6, 0].flatMap((offset) => [offset * outward, -offset * outward]);
     const box = take(
       offsets.map((offset) => placeText(pen, `${fault.text}  `, { ...middle, y: middle.y + offset }, area)),
     );

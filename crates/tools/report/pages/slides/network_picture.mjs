@@ -23,7 +23,8 @@ const VIEWS = { flow: FLOW_VIEW, waterfall: WATERFALL_VIEW, sequence: SEQUENCE_V
 /** The font size of a result's value, and the height of its row, in multiples of the font size. */
 const RESULT_SCALE = 1.8;
 const RESULT_HEIGHT = 2.3;
-/** In a panel of at least this ratio of width to height, the result is beside the picture, in this part of the width. */
+/** In a panel of at least this width and ratio to its height, the result is beside the picture, in this part of the width. */
+const MIN_WIDE_WIDTH = 40;
 const WIDE_RATIO = 2.2;
 const RESULT_COLUMN = 0.19;
 /** Keeps outlines inside the picture. */
@@ -86,6 +87,16 @@ function layOut(slide, size) {
 }
 
 /**
+ * Returns whether all panels of a slide fit into a size, with its smallest font.
+ * @param {Slide} slide
+ * @param {PanelSize} size
+ */
+export function fitsInto(slide, size) {
+  const em = size.fontSizes.min;
+  return VIEWS[slide.network.view].arrange(slide, dividePanel(slide, size, em).area, em).fits;
+}
+
+/**
  * Returns the areas of the picture and of the result.
  * @param {Slide} slide
  * @param {PanelSize} size
@@ -96,7 +107,7 @@ function dividePanel(slide, { width, height }, em) {
   const all = { x: MARGIN, y: MARGIN, width: width - 2 * MARGIN, height: height - 2 * MARGIN };
   if (!slide.network.panels.some(({ result }) => result)) return { area: all, result: null };
 
-  if (width >= WIDE_RATIO * height) {
+  if (width >= MIN_WIDE_WIDTH * em && width >= WIDE_RATIO * height) {
     const result = { ...all, x: (1 - RESULT_COLUMN) * width, width: RESULT_COLUMN * width };
     return { area: { ...all, width: result.x - em }, result };
   }

@@ -3,7 +3,7 @@
 import { formatDuration, timeFormatOf } from "#slides/network_axis.mjs";
 import { layoutIconAndName, sum, wrapLabel } from "#slides/network_cards.mjs";
 import { cachedBySlide, excerptsOf, messagesOf, progressOf } from "#slides/network_run.mjs";
-import { classColour, kindColour, paintIcon, paintLines, paintOutcome, placeText } from "#slides/network_shapes.mjs";
+import { kindColour, paintIcon, paintLines, paintOutcome, placeText } from "#slides/network_shapes.mjs";
 import { badge, dashes, emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
@@ -27,7 +27,8 @@ const ROW_HEIGHT = 1.4;
 const BARE_ROW_HEIGHT = 1.05;
 const ROOMY_STRETCH = 1.15;
 const MAX_ROW_STRETCH = 1.9;
-const MAX_HEAD_WIDTH = 10;
+const MAX_HEAD_WIDTH = 11.5;
+const ICON_ROOM = 1.9;
 /** The fraction of its way after which a lost message ends. */
 const LOST_AT = 0.88;
 const CLOCK_WIDTH = 2.7;
@@ -51,7 +52,9 @@ export const SEQUENCE_VIEW = {
     const stretch = Math.min(MAX_ROW_STRETCH, room / Math.max(...panels.map(heightOf)));
     return {
       fits: panels.every((rows, panel) => rows.length === allRows[panel].length),
-      isRoomy: stretch >= ROOMY_STRETCH && names.every((lines) => lines.length === 1),
+      isRoomy:
+        stretch >= ROOMY_STRETCH &&
+        excerpts.every((excerpt, panel) => hasRoomForLabels(excerpt, panels[panel], lifelines[panel], em)),
       paint(pen, panel, t) {
         const excerpt = excerpts[panel];
         const { bounds } = lifelines[panel];
@@ -123,9 +126,20 @@ const rowsOf = cachedBySlide((slide) =>
     const involved = new Set(rows.flatMap(({ parts }) => parts));
     const faultRows = faults.flatMap((fault) => rowsOfFault(fault, slide));
     const relevant = faultRows.filter(({ parts }) => parts.every((part) => involved.has(part)));
-    return [...relevant, ...rows].sort((a, b) => a.from - b.from);
+    return withoutRepeatedLabels([...relevant, ...rows].sort((a, b) => a.from - b.from));
   }),
 );
+
+/**
+ * Removes the label of each message that repeats the one before it.
+ * @param {Row[]} rows
+ */
+const withoutRepeatedLabels = (rows) =>
+  rows.map((row, index) => {
+    const previous = rows[index - 1];
+    const isRepeated = row.kind === "message" && previous?.text === row.text && `${previous.parts}` === `${row.parts}`;
+    return isRepeated ? { ...row, text: "" } : row;
+  });
 
 /**
  * @param {Fault} fault
@@ -221,6 +235,21 @@ function placeLifelines({ parts }, rows, area, em) {
 const headWidth = ({ spacing }, em) => Math.min(MAX_HEAD_WIDTH * em, spacing) - 0.2 * em;
 
 /**
+ * Returns whether each name has room for its icon, and each label is shorter than its arrow.
+ * @param {Excerpt} excerpt
+ * @param {Row[]} rows
+ * @param {Lifelines} lifelines
+ * @param {number} em
+ */
+function hasRoomForLabels({ parts }, rows, lifelines, em) {
+  const names = [...lifelines.xs.keys()].map((part) => textWidth({ em }, parts[part].label));
+  const labels = rows.filter(({ kind }) => kind === "message").map(({ text }) => textWidth({ em }, text));
+  return (
+    Math.max(...names) + ICON_ROOM * em <= headWidth(lifelines, em) && Math.max(...labels) + em <= lifelines.spacing
+  );
+}
+
+/**
  * @param {Pen} pen
  * @param {Excerpt} excerpt
  * @param {Lifelines} lifelines
@@ -231,7 +260,7 @@ function paintLifelines(pen, { parts, isDimmed }, lifelines, heads, area) {
   const { theme, em } = pen;
   return [...lifelines.xs].map(([index, x]) => {
     const part = parts[index];
-    const width = Math.min(headWidth(lifelines, em), textWidth(pen, part.label) + 1.9 * em);
+    const width = Math.min(headWidth(lifelines, em), textWidth(pen, part.label) + ICON_ROOM * em);
     const box = { ...heads, x: x - width / 2, width };
     const { icon, name } = layoutIconAndName(part.label, { ...box, x: box.x + 0.35 * em, width: width - 0.7 * em }, em);
     const style = { fill: theme.ink, isBold: true };
@@ -257,12 +286,14 @@ function paintLifelines(pen, { parts, isDimmed }, lifelines, heads, area) {
  * @param {Lifelines} lifelines
  * @param {number} t
  */
-function paintRow(pen, row, box, { xs }, t) {
+function paintRow(pen, row, box, { xs, spacing }, t) {
   const { theme } = pen;
   const ends = row.parts.map((part) => xs.get(part));
   if (row.kind === "message") return paintMessage(pen, row, box, ends, t);
 
-  const x = ends.length > 0 ? sum(ends) / ends.length : box.x + box.width / 2;
+  // The fault of a link is next to its far end, where messages are lost.
+  const [start = box.x + box.width / 2, end = start] = ends;
+  const x = end - (Math.sign(end - start) * spacing) / 2;
   const textBox = placeText(pen, `${row.text}  `, { x, y: box.y + box.height - 0.62 * pen.em }, box);
   if (row.kind === "served") return badge(pen, { text: row.text, tone: "good" }, textBox);
   if (row.kind === "failed" || row.kind === "fault") return badge(pen, { text: row.text, tone: "bad" }, textBox);
@@ -289,7 +320,7 @@ function paintRow(pen, row, box, { xs }, t) {
 function paintMessage(pen, row, box, [start, end], t) {
   const { theme, em } = pen;
   const isLost = row.span.type.kind === "lost";
-  const colour = isLost || row.span.role === "error" ? theme.bad : classColour(pen, row.span.requestClass);
+  const colour = isLost || row.span.role === "error" ? theme.bad : theme.accent;
   const y = box.y + box.height - 0.25 * em;
   const progress = progressOf(row, t);
   const tip = start + (end - start) * (isLost ? Math.min(LOST_AT, 3 * progress) : progress);

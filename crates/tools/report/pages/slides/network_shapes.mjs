@@ -63,7 +63,7 @@ const NUMBER_FORMAT = new Intl.NumberFormat("en");
  * @param {Pen} pen
  * @param {RequestClass} requestClass
  */
-export const classColour = ({ theme }, { style }) => theme[CLASS_COLOURS[style % CLASS_COLOURS.length]];
+const classColour = ({ theme }, { style }) => theme[CLASS_COLOURS[style % CLASS_COLOURS.length]];
 
 /**
  * @param {Pen} pen

@@ -221,6 +221,9 @@ function buildLinks(slide, parts, records, stride) {
   const links = records.map(({ ends, uses, messages }) => ({
     ends,
     uses: sorted(uses),
+    sent: sorted(
+      messages.filter(({ sender, from }) => sender === ends[0] && slide.from <= from).map(({ from }) => from),
+    ),
     alternatives: /** @type {Link[]} */ ([]),
     flightsAt: indexByTime(sampleMessages(messages, stride), slide),
   }));
@@ -229,7 +232,11 @@ function buildLinks(slide, parts, records, stride) {
     links,
     ({ ends: [first, second] }) => `${first} ${parts[second].column} ${parts[second].kind}`,
   );
-  for (const group of groups.values()) {
+  const choices = [...groups.values()].filter((group) => group.length > 1);
+  // A share is drawn at the end of its link, so it would be ambiguous where several of them end.
+  const targets = Map.groupBy(choices.flat(), ({ ends }) => ends[1]);
+  for (const group of choices) {
+    if (group.some(({ ends }) => targets.get(ends[1]).length > 1)) continue;
     for (const link of group) link.alternatives = group;
   }
   return links;

@@ -114,7 +114,8 @@ function layOut(slide, area, em) {
   const right = (hasText ? 3.9 : 1) * em;
   const chart = { x: area.x + left, y: area.y + top, width: area.width - left - right, height: rowHeight * rowCount };
 
-  const fits = !isSingle || 0.9 * namesWidth <= left;
+  const isComplete = panels.every((rows, panel) => rows.length >= excerpts[panel].requests.length);
+  const fits = isSingle ? hasText && 0.9 * namesWidth <= left : isComplete;
   const isRoomy = rowHeight >= ROOMY_ROW * em && top < 2 * LINE * em;
   return { fits, isRoomy, panels, chart, legend, rowHeight, hasStages, hasLegend, hasText, hasClasses };
 }
@@ -173,7 +174,9 @@ function spanRows(slide, request, maxRows) {
   const separate = hasStages
     ? groupBy(({ type }) => type.stage || type.label)
     : spans.map((span) => ({ name: span.type.label, spans: [span] }));
-  const fitting = [separate, groupBy(({ type }) => type.label)].find((rows) => rows.length < maxRows);
+  const fitting = hasStages
+    ? separate
+    : [separate, groupBy(({ type }) => type.label)].find((rows) => rows.length < maxRows);
   return [...(fitting ?? groupBy(({ type }) => KIND_NAMES[type.kind])), { name: "total", spans, request }];
 }
 
