@@ -3,6 +3,7 @@
 #![cfg_attr(not(unix), allow(dead_code, unused_imports, reason = "some tests need Unix"))]
 
 mod answer_keys;
+mod captured_packets;
 mod case_studies;
 mod chapters;
 mod edited_lessons;
@@ -10,6 +11,7 @@ mod edited_lessons;
 mod exit;
 mod lesson_command;
 mod malicious_submissions;
+mod parameter_ranges;
 mod predictions;
 mod proposed_parameter_changes;
 mod runs;

@@ -112,7 +112,11 @@ impl PacketCapture {
                 writer.write_message(lost);
             }
             writer.write_message(&hops[index]);
-            writer.write_wait(&hops[index], next);
+
+            // The span of a lost segment includes the wait for its timeout.
+            if hops[index].has_arrived() {
+                writer.write_wait(&hops[index], next);
+            }
         }
 
         // The next call replaces only what follows.
@@ -207,16 +211,14 @@ impl<L: Fn(&Hop) -> &'static str> SpanWriter<'_, L> {
         self.context.annotate_on(route, hop.sent_at, kind, (self.label)(hop));
     }
 
-    /// Adds the wait between `hop` and the `next` one on the path. It is empty if the next one is sent at once.
+    /// Adds the wait between the arrival of `hop` and the `next` one on the path. It is empty if that is sent at once.
     fn write_wait(&self, hop: &Hop, next: Option<&Hop>) {
-        let (place, kind, label) = if !hop.has_arrived() {
-            (hop.from, SpanKind::Lost, "no answer")
-        } else if next.is_some_and(Hop::is_forwarded) {
-            (hop.to, SpanKind::Queueing, "queued")
+        let (kind, label) = if next.is_some_and(Hop::is_forwarded) {
+            (SpanKind::Queueing, "queued")
         } else {
-            (hop.to, SpanKind::Idle, "waits")
+            (SpanKind::Idle, "waits")
         };
-        let route = Route::At(self.place(place));
+        let route = Route::At(self.place(hop.to));
         self.context.begin_span_on(route, hop.due_at, kind, label);
     }
 }

@@ -6,6 +6,9 @@ use schism_report::request_spans::SpanKind;
 use schism_trace::time::ScenarioTime;
 use std::sync::Arc;
 
+/// The part of the viewer that holds the delivered frames until they are due.
+const PLAYER: &str = "player";
+
 /// A packet that carries a frame.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameCopy {
@@ -71,18 +74,21 @@ impl Phase {
 
     /// Appends a span of this phase that ends at `until`, unless it would be empty.
     fn extend(&self, request: &mut TracedRequest, until: ScenarioTime) {
-        let from = request.known_until();
-        if from < until {
-            request.spans.push(TracedSpan {
-                kind: self.kind,
-                label: self.label.clone(),
-                stage: Arc::default(),
-                route: self.route.clone(),
-                is_retry: false,
-                from,
-                until,
-            });
+        if request.known_until() < until {
+            self.append(request, until);
         }
+    }
+
+    fn append(&self, request: &mut TracedRequest, until: ScenarioTime) {
+        request.spans.push(TracedSpan {
+            kind: self.kind,
+            label: self.label.clone(),
+            stage: Arc::default(),
+            route: self.route.clone(),
+            is_retry: false,
+            from: request.known_until(),
+            until,
+        });
     }
 }
 
@@ -93,6 +99,7 @@ pub(super) struct FrameTracer {
     awaiting_retransmission: Phase,
     travelling: Phase,
     held: Phase,
+    delivered: Phase,
     buffered: Phase,
 }
 
@@ -101,13 +108,16 @@ impl FrameTracer {
         let camera = Route::At(CAMERA.into());
         let link = Route::OneWay(CAMERA.into(), VIEWER.into());
         let viewer = Route::At(VIEWER.into());
+        let to_player = Route::OneWay(VIEWER.into(), PLAYER.into());
+        let player = Route::At(PLAYER.into());
         FrameTracer {
             awaiting_window: Phase::new(SpanKind::Queueing, "waits to be sent", &camera),
             lost: Phase::new(SpanKind::Lost, "lost", &link),
             awaiting_retransmission: Phase::new(SpanKind::Lost, "waits for retransmission", &camera),
-            travelling: Phase::new(SpanKind::Distance, "frame", &link),
+            travelling: Phase::new(SpanKind::Distance, "travelling", &link),
             held: Phase::new(SpanKind::Queueing, "held behind lost packet", &viewer),
-            buffered: Phase::new(SpanKind::Idle, "waits until due", &viewer),
+            delivered: Phase::new(SpanKind::Distance, "travelling", &to_player),
+            buffered: Phase::new(SpanKind::Idle, "waits until due", &player),
         }
     }
 
@@ -134,6 +144,7 @@ impl FrameTracer {
 
         if let Some(delivered) = frame.delivered {
             self.held.extend(&mut request, delivered);
+            self.delivered.append(&mut request, delivered);
         }
         if let Some(shown) = frame.shown {
             self.buffered.extend(&mut request, shown);

@@ -29,12 +29,12 @@ impl ConnectionCase {
         }
     }
 
-    /// Returns the time at which the connection is opened.
+    /// Returns the time at which the application starts.
     pub(super) fn start_s(self) -> f64 {
         match self {
             Self::Exchange | Self::Refused | Self::Reset => FAULT_FREE_AT_S,
-            Self::ShortPartition | Self::IdlePowerLoss | Self::IdleHealthy => OPENED_S,
-            Self::Unreachable => FAULTS_AT_S,
+            Self::IdlePowerLoss | Self::IdleHealthy => OPENED_S,
+            Self::Unreachable | Self::ShortPartition => FAULTS_AT_S,
         }
     }
 

@@ -2,12 +2,13 @@
 
 use super::connection_case::{ConnectionCase, Failure, Outcome};
 use super::run_log::ConnectionResult;
-use super::{DEADLINE, FAULTS_AT_S, KEEP_ALIVE, OBSERVED_S, Sim};
+use super::{DEADLINE, DURATION_S, KEEP_ALIVE, Sim};
 use crate::request_tracing;
 use crate::simulation_helpers::{host_id, sleep_until, time_from_secs, with_timeout};
 use crate::tcp::{Hop, KeepAlive, TcpError, TcpHandle, TcpSettings, TcpStream};
 use schism_report::request_spans::SpanKind;
 use schism_sim::host::Host;
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 use strum::VariantArray;
@@ -15,6 +16,9 @@ use strum::VariantArray;
 const PORT: u16 = 80;
 /// A port on which nothing listens.
 const CLOSED_PORT: u16 = 81;
+
+/// The time at which each host saves the log of its stack, which is lost when the run ends.
+const LOG_SAVED_S: f64 = DURATION_S - 0.1;
 
 const REQUEST: &[u8] = b"question";
 /// The request that makes a server abort the connection.
@@ -60,7 +64,7 @@ fn segment_label(hop: &Hop, case: ConnectionCase) -> &'static str {
 }
 
 impl Sim {
-    /// Starts a host's TCP stack, and saves its log when the observation ends.
+    /// Starts a host's TCP stack, and saves its log later.
     fn start_stack(self: &Rc<Self>, host: &Host, keep_alive: Option<KeepAlive>) -> TcpHandle {
         let settings = TcpSettings {
             syn_retries: self.params.syn_retries,
@@ -76,7 +80,7 @@ impl Sim {
         let sim = self.clone();
         let task_tcp = tcp.clone();
         host.spawn(async move {
-            sleep_until(&task_host, time_from_secs(FAULTS_AT_S + OBSERVED_S)).await;
+            sleep_until(&task_host, time_from_secs(LOG_SAVED_S)).await;
             let entries = task_tcp.with_stack(|stack, _| stack.log().to_vec());
             sim.log().stacks.insert(task_host.name().to_string(), entries);
         });
@@ -99,23 +103,32 @@ impl Sim {
         };
         let tcp = self.start_stack(&host, (self.variant == KEEP_ALIVE).then_some(keep_alive));
 
+        let open = move |host: &Host, case: ConnectionCase| {
+            let port = if case == ConnectionCase::Refused {
+                CLOSED_PORT
+            } else {
+                PORT
+            };
+            let stream = tcp.start_connect(host_id(host, case.server()), port);
+            stream.expect("an ephemeral port is free")
+        };
+        // This application is already connected when its partition begins.
+        let connected = Cell::new(Some(open(&host, ConnectionCase::ShortPartition)));
+
         self.offer(host, async move |sim, host, number| {
             let case = ConnectionCase::VARIANTS[sim.load[number].kind as usize];
-            sim.run_case(host, &tcp, case).await.is_ok()
+            let stream = match case {
+                ConnectionCase::ShortPartition => connected.take().expect("each case runs once"),
+                _ => open(host, case),
+            };
+            sim.run_case(host, case, stream).await.is_ok()
         })
         .await;
     }
 
     /// Runs the application of one case, and logs its outcome.
-    async fn run_case(&self, host: &Host, tcp: &TcpHandle, case: ConnectionCase) -> Outcome {
+    async fn run_case(&self, host: &Host, case: ConnectionCase, stream: TcpStream) -> Outcome {
         request_tracing::set_class(case.into());
-        let port = if case == ConnectionCase::Refused {
-            CLOSED_PORT
-        } else {
-            PORT
-        };
-        let stream = tcp.start_connect(host_id(host, case.server()), port);
-        let stream = stream.expect("an ephemeral port is free");
         self.log().ids.insert(case, stream.id());
 
         let application = Application {
@@ -125,21 +138,16 @@ impl Sim {
             stream,
         };
         let mut started = host.scenario_time();
-        let mut outcome = application.connect().await;
+        let mut outcome = application.wait(application.stream.established()).await;
 
         if outcome.is_ok() {
-            // This case connects before its partition, and sends once it has begun.
-            if case == ConnectionCase::ShortPartition {
-                sleep_until(host, time_from_secs(FAULTS_AT_S)).await;
-            }
-
             // On an open connection, the wait is measured from the time at which it is used.
             started = host.scenario_time();
             outcome = application.use_connection().await;
         }
 
         if let Err(failure) = outcome {
-            request_tracing::annotate(host, SpanKind::Processing, &failure.to_string());
+            request_tracing::annotate(host, SpanKind::Lost, &failure.to_string());
         }
         let result = ConnectionResult {
             started,
@@ -160,14 +168,7 @@ struct Application<'a> {
 }
 
 impl Application<'_> {
-    async fn connect(&self) -> Outcome {
-        request_tracing::begin_stage("handshake");
-        self.wait(self.stream.established()).await
-    }
-
     async fn use_connection(&self) -> Outcome {
-        request_tracing::begin_stage("open");
-        request_tracing::begin_span(self.host, SpanKind::Idle, "waits");
         match self.case {
             ConnectionCase::Reset => self.stream.write(ABORT_REQUEST).await?,
             case if case.is_idle() => {}

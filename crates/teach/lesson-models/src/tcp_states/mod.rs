@@ -49,14 +49,14 @@ const RESTARTED_SERVER: &str = "server-restarted";
 
 /// The time at which the cases without a fault start, in seconds. They end before the others start.
 const FAULT_FREE_AT_S: f64 = 0.05;
-/// The time at which the connections that a fault interrupts are opened.
-const OPENED_S: f64 = 0.5;
-/// The start of all faults, which precedes the first keep-alive probe.
-const FAULTS_AT_S: f64 = 1.0;
-/// The time for which the applications are observed after the start of the faults.
+/// The time at which the idle connections are opened.
+const OPENED_S: f64 = 1.0;
+/// The start of all faults, which precedes the first keep-alive probe of an idle connection.
+const FAULTS_AT_S: f64 = 1.5;
+/// The time for which the idle connections are observed.
 const OBSERVED_S: f64 = 60.0;
 /// The length of the run.
-const DURATION_S: f64 = FAULTS_AT_S + OBSERVED_S + 1.0;
+const DURATION_S: f64 = OPENED_S + OBSERVED_S;
 
 /// The resolution of the simulator's timers.
 const TICK_MS: u64 = 1;
@@ -111,7 +111,7 @@ impl TcpStates {
         self.result_time_s(sends_s, self.short_partition_s, retransmission_s(self.retries + 1))
     }
 
-    /// Returns the time from the power loss until the idle application gets an error, or the observation ends.
+    /// Returns the time from opening the idle connection whose peer loses power until its error, or the end of the run.
     fn dead_wait_s(&self, variant: &str) -> Option<f64> {
         let idle_since_s = OPENED_S + self.round_trip_s();
         let probe_s = |number: u32| idle_since_s + f64::from(number) * self.probe_interval_s;
@@ -124,7 +124,7 @@ impl TcpStates {
             DEADLINE => idle_since_s + self.timeout_s,
             _ => f64::INFINITY,
         };
-        Some((error_s - FAULTS_AT_S).min(OBSERVED_S))
+        Some((error_s - OPENED_S).min(OBSERVED_S))
     }
 
     fn predict_variant(&self, claims: &mut Predictions, variant: &'static str) {
@@ -197,7 +197,7 @@ impl LessonModel for TcpStates {
     fn faults(&self) -> Vec<Fault> {
         let power_loss = PowerLoss::new(Target(RESTARTED_SERVER.into()));
         vec![
-            timed_fault(FAULTS_AT_S, OBSERVED_S, blackhole(UNREACHABLE_SERVER)),
+            timed_fault(FAULTS_AT_S, DURATION_S - FAULTS_AT_S, blackhole(UNREACHABLE_SERVER)),
             timed_fault(FAULTS_AT_S, self.short_partition_s, blackhole(PARTITIONED_SERVER)),
             timed_fault(FAULTS_AT_S, self.power_off_s, power_loss.into()),
         ]

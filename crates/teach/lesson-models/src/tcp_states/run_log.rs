@@ -2,7 +2,7 @@
 
 use super::connection_case::{ConnectionCase, Failure, Outcome};
 use super::{
-    CLIENT, CONNECT_TIMEOUT, DEAD_WAIT, DEADLINE, FAULTS_AT_S, HEALTHY_IDLE_KEPT, OBSERVED_S, REFUSED, RESET,
+    CLIENT, CONNECT_TIMEOUT, DEAD_WAIT, DEADLINE, HEALTHY_IDLE_KEPT, OBSERVED_S, OPENED_S, REFUSED, RESET,
     SHORT_PARTITION, Sim,
 };
 use crate::evidence_tables::EvidenceTable;
@@ -78,7 +78,7 @@ impl Sim {
         let short_partition_s = log.time_to_outcome_s(ConnectionCase::ShortPartition, &[Ok(()), deadline]);
 
         let dead_wait_s = match log.results.get(&ConnectionCase::IdlePowerLoss) {
-            Some(result) => result.ended.as_secs_f64() - FAULTS_AT_S,
+            Some(result) => result.ended.as_secs_f64() - OPENED_S,
             None => OBSERVED_S,
         };
         let is_healthy_closed = log.results.contains_key(&ConnectionCase::IdleHealthy);
