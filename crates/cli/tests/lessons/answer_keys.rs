@@ -110,9 +110,10 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     let mut file = LessonFile::parse("own.toml", &text)
         .unwrap()
         .with_shuffled_choices(seed);
-    file.lesson.compute_answer_key(&*file.model, seed).unwrap();
+    let comparison = run_lesson(&file, seed);
+    file.lesson.compute_answer_key(&*file.model, &comparison).unwrap();
 
-    let lesson = file.explain(&run_lesson(&file, seed));
+    let lesson = file.explain(&comparison);
     assert_contains(&lesson.background, "400 of them");
 
     // With this concurrency, a bigger pool becomes a correct choice.

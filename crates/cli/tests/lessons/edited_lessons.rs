@@ -1,4 +1,4 @@
-//! Tests of `lesson` with a file that a student has edited.
+//! Tests of `lesson` with parameters that are changed by `--set` or in a copy of the file.
 
 use crate::exit;
 use crate::test_dir::{TestDir, assert_contains, assert_omits};
@@ -7,31 +7,24 @@ use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 #[test]
 fn edited_split_brain_lesson_describes_its_own_runs() {
     let dir = TestDir::new();
-    let text = find_builtin_lesson("split-brain").unwrap().text;
     for (change, expected, contradiction) in [
-        ("west = 4", "4 servers in the west", "Both systems had two leaders"),
-        ("west = 1", "1 server in the west", "1 servers"),
-        ("partition_s = 0.5", "standby never took over", "Ana loses 14C"),
+        ("west=4", "4 servers in the west", "Both systems had two leaders"),
+        ("west=1", "1 server in the west", "1 servers"),
+        ("partition_s=0.5", "standby never took over", "Ana loses 14C"),
         (
-            "partition_s = 1.5",
+            "partition_s=1.5",
             "depends on exact timing",
             "Both systems had two leaders",
         ),
-        ("partition_s = 2.5", "Ana loses 14C", "It cannot commit"),
+        ("partition_s=2.5", "Ana loses 14C", "It cannot commit"),
         (
-            "partition_s = 7",
+            "partition_s=7",
             "Run with witness_side = \"west\": Served in time, west",
             "Good. Served in time, west",
         ),
     ] {
-        let (name, _) = change.split_once(" = ").unwrap();
-        // The comment sign disables the previous value.
-        dir.write(
-            "own.toml",
-            &text.replacen(&format!("\n{name} = "), &format!("\n{change} #"), 1),
-        );
-
-        let output = dir.run_expecting(exit::OK, "lesson own.toml --seed 7 --reveal").out;
+        let command = format!("lesson split-brain --set {change} --seed 7 --reveal");
+        let output = dir.run_expecting(exit::OK, &command).out;
         let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_contains(&output, expected);
         assert_omits(&output, contradiction);
@@ -39,32 +32,67 @@ fn edited_split_brain_lesson_describes_its_own_runs() {
 }
 
 #[test]
-fn custom_lesson_runs_by_path() {
+fn set_is_the_same_as_an_edited_file() {
     let dir = TestDir::new();
-    let text = find_builtin_lesson("retry-storm").unwrap().text;
-    dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
-    let custom = dir
-        .run_expecting(exit::OK, "lesson own.toml --reveal --format json")
-        .last();
-    assert_ne!(
-        custom["digest"],
-        dir.run_expecting(exit::OK, "lesson retry-storm --reveal --format json")
-            .last()["digest"]
+    let text = find_builtin_lesson("split-brain").unwrap().text;
+    let text = text.replacen("\nwest = 2", "\nwest = 4", 1);
+    let text = text.replacen("\nwitness_side = \"east\"", "\nwitness_side = \"west\"", 1);
+    dir.write(
+        "own.toml",
+        &text.replacen("\npartition_s = 8.0", "\npartition_s = 9.0", 1),
     );
 
-    let answered = dir.run_expecting(exit::OK, "lesson own.toml --answer 0,a,a").out;
-    assert!(
-        answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"),
-        "{answered}"
-    );
+    let reveal = |lesson: &str| {
+        let command = format!("lesson {lesson} --reveal --format json");
+        dir.run_expecting(exit::OK, &command).out
+    };
+    let edited = reveal("own.toml");
+    assert_ne!(edited, reveal("split-brain"));
+
+    // A whole number may be written in either form, and the last value of a parameter counts.
+    let options = "--set west=1 --set west=4.0 --set partition_s=9 --set witness_side=west";
+    assert_eq!(edited, reveal(&format!("split-brain {options}")));
+}
+
+#[test]
+fn printed_commands_repeat_the_changes() {
+    let dir = TestDir::new();
+    let lesson = "lesson consistency-or-availability --set west=1";
+
+    let asked = dir.run_expecting(exit::OK, lesson).out;
+    assert_contains(&asked, &format!("{lesson} --seed 0 --answer 50,50,A"));
+
+    let answered = dir.run_expecting(exit::OK, &format!("{lesson} --answer 50,50,A")).out;
+    assert_contains(&answered, &format!("{lesson} --seed 0 --reveal"));
+    assert_contains(&answered, "west=1  1 to 5  Servers in the west");
+    assert_contains(&answered, &format!("{lesson} --set east=5 --seed 0 --reveal"));
+}
+
+#[test]
+fn invalid_set_is_rejected_with_a_remedy() {
+    let dir = TestDir::new();
+    for (options, code, expected) in [
+        ("--set west", exit::USAGE, "expected NAME=VALUE"),
+        ("--set west=3 --student ada", exit::USAGE, "--student"),
+        ("--set wets=3", exit::BAD_INPUT, "did you mean `west`?"),
+        ("--set west=2.5", exit::BAD_INPUT, "`west` is 2.5"),
+        ("--set west=8", exit::BAD_INPUT, "allowed: 1 to 7"),
+        ("--set partition_s=nan", exit::BAD_INPUT, "write a finite number"),
+    ] {
+        let output = dir.run_expecting(code, &format!("lesson split-brain {options}"));
+        assert_contains(&output.err, expected);
+    }
+
+    let output = dir.run_expecting(exit::USAGE, "lesson dns-is-slow --set west=3");
+    assert_contains(&output.err, "does not accept --set");
 }
 
 #[test]
 fn invalid_parameter_of_custom_lesson_is_reported_with_its_line() {
     let dir = TestDir::new();
-    let text = find_builtin_lesson("retry-storm").unwrap().text;
-    dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
-    let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
+    let text = find_builtin_lesson("split-brain").unwrap().text;
+    dir.write("own.toml", &text.replace("partition_s = 8.0", "partition_s = \"8 s\""));
+    let line = text.lines().position(|line| line == "partition_s = 8.0").unwrap() + 1;
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson own.toml");
     assert_contains(&output.err, &format!("own.toml:{line}:"));
 }
@@ -72,9 +100,7 @@ fn invalid_parameter_of_custom_lesson_is_reported_with_its_line() {
 #[test]
 fn question_without_an_answer_under_modified_parameters_is_skipped() {
     let dir = TestDir::new();
-    let head_of_line = find_builtin_lesson("head-of-line").unwrap().text;
-    dir.write("own.toml", &head_of_line.replace("work_ms = 1000.0", "work_ms = 30.0"));
-    let output = dir.run_expecting(exit::OK, "lesson own.toml");
+    let output = dir.run_expecting(exit::OK, "lesson consistency-or-availability --set west=3");
     assert_contains(&output.out, "question 3 is skipped");
 }
 
@@ -90,13 +116,8 @@ fn scenario_is_rejected_as_a_lesson() {
 #[test]
 fn edited_lesson_names_the_slides_that_it_leaves_out() {
     let dir = TestDir::new();
-    let text = include_str!("../../../teach/lessons/lessons/raft-figure-8.toml");
-    dir.write(
-        "mine.toml",
-        &text.replace("current_term_copies = 3", "current_term_copies = 2"),
-    );
-
-    let output = dir.run_expecting(exit::OK, "lesson mine.toml --html page.html");
-    assert_contains(&output.out, "slide 12 is left out");
+    let command = "lesson split-brain --set partition_s=0.5 --slides page.html";
+    let output = dir.run_expecting(exit::OK, command);
+    assert_contains(&output.out, "slide 5 is left out");
     assert!(dir.path("page.html").exists());
 }

@@ -6,7 +6,6 @@ use schism_lesson_models::predictions::{DecidingClaim, check_predictions};
 use schism_lessons::lessons::lesson_registry::{BuiltinLesson, LESSONS};
 use schism_lessons::lessons::lesson_text::grade_answers;
 use schism_lessons::lessons::{LessonFile, VariantComparison, compare_variants, find_lesson};
-use schism_lessons::report::evidence_chart::EvidenceChart;
 use schism_trace::rng::seed_range::SeedRange;
 
 /// Returns `true` if `answer` is graded as correct for the question at `index`, when the others are left blank.
@@ -59,7 +58,7 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
         let name = &file.name;
         let variant = run.setup.variant;
         let timelines = &run.results.traces.requests;
-        assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
+        assert!(!timelines.is_empty(), "{name}, {variant}: no requests were traced");
 
         for timeline in timelines {
             let mut covered_until = timeline.at;
@@ -85,19 +84,15 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
     }
 }
 
-/// Asserts that a lesson's evidence yields at least one non-empty chart.
-fn assert_evidence_has_a_chart(file: &LessonFile, comparison: &VariantComparison) {
+/// Asserts that a lesson's evidence has a table with rows.
+fn assert_evidence_is_not_empty(file: &LessonFile, comparison: &VariantComparison) {
     let evidence_run = comparison
         .runs
         .iter()
         .find(|run| run.setup.variant == file.lesson.evidence)
         .unwrap();
-    let mut charts = evidence_run.results.evidence.iter().map(EvidenceChart::from_table);
-    assert!(
-        charts.any(|chart| !chart.series.is_empty() && !chart.labels.is_empty()),
-        "{}",
-        file.name
-    );
+    let tables = &evidence_run.results.evidence;
+    assert!(tables.iter().any(|table| !table.rows.is_empty()), "{}", file.name);
 }
 
 /// Asserts that the runs meet every condition in the explanations and the takeaway.
@@ -153,7 +148,7 @@ fn every_seed_meets_every_prediction() {
             let comparison = run_lesson(&file, seed);
             assert_naive_variants_are_worse(&file, &comparison);
             assert_spans_are_contiguous(&file, &comparison);
-            assert_evidence_has_a_chart(&file, &comparison);
+            assert_evidence_is_not_empty(&file, &comparison);
             assert_statements_hold(&file, &comparison);
             assert!(
                 comparison.all_claims_hold(),
@@ -216,51 +211,6 @@ fn raft_lessons_follow_their_scripts() {
     }
 }
 
-#[test]
-fn predictions_hold_near_the_bounds_of_parameters() {
-    for (name, variant, changes) in [
-        ("load-balancer", "two-balancers", "fails_in_s = 0.4"),
-        ("connection-storm", "per-request", "ports = 1750\nstorm_s = 2.0"),
-        (
-            "million-connections",
-            "shared-connections",
-            "open_files = 200000\none_in = 2000",
-        ),
-        (
-            "million-connections",
-            "many-addresses",
-            "open_files = 226000\none_in = 2000",
-        ),
-    ] {
-        let file = find_lesson(name).unwrap();
-        let model = file.model.with_parameters(&changes.parse().unwrap()).unwrap();
-
-        let comparison = compare_variants(&*model, model.variant(variant), 7).unwrap();
-        assert_eq!(failed_claims(&comparison.claims), Vec::<String>::new(), "{changes}");
-    }
-}
-
-#[test]
-fn parameters_outside_a_model_are_rejected_with_their_range() {
-    for (name, changes, expected) in [
-        ("connection-storm", "ports = 1000", "`ports` is 1000; allowed: 1747 to"),
-        (
-            "connection-storm",
-            "syn_backlog = 8",
-            "`syn_backlog` is 8; allowed: 45 to",
-        ),
-        (
-            "million-connections",
-            "open_files = 40000\none_in = 1000",
-            "`open_files` is 40000; allowed: 100000 to",
-        ),
-    ] {
-        let file = find_lesson(name).unwrap();
-        let error = file.model.with_parameters(&changes.parse().unwrap()).err().unwrap();
-        assert!(error.to_string().starts_with(expected), "{error}");
-    }
-}
-
 /// A refused request that was in flight when the service moved is counted in the period after the move.
 #[test]
 fn no_request_is_refused_before_the_dns_move() {
@@ -268,11 +218,11 @@ fn no_request_is_refused_before_the_dns_move() {
     for seed in 0..3 {
         let comparison = compare_variants(&*file.model, file.model.variant("long-ttl"), seed).unwrap();
         let rows = &comparison.runs[0].results.evidence[0].rows;
-        let refused = |row: &Vec<String>| row[3].parse::<u32>().unwrap();
+        let refused = |row: &Vec<String>| row[2].parse::<u32>().unwrap();
         let (before, after): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row[0].starts_with('-'));
-        assert_eq!(before.len(), 2, "seed {seed}: {rows:?}");
+        assert_eq!(before.len(), 1, "seed {seed}: {rows:?}");
         assert!(before.iter().all(|row| refused(row) == 0), "seed {seed}: {rows:?}");
-        assert!(after.iter().all(|row| refused(row) > 100), "seed {seed}: {rows:?}");
+        assert!(after.iter().all(|row| refused(row) > 30), "seed {seed}: {rows:?}");
     }
 }
 

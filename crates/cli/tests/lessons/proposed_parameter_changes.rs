@@ -2,36 +2,21 @@
 //! written and that they affect the results.
 
 use super::runs::{failed_claims, run_lesson, selected_lessons};
-use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 use schism_lessons::lessons::{LessonFile, VariantComparison, builtin_lessons};
-use std::collections::BTreeMap;
 use std::path::Path;
 
-/// A set of parameter overrides, with the values as TOML text.
-type ParameterChange = BTreeMap<String, String>;
-
-/// Parses the assignments in one list item. They form one change, except that a repeated parameter starts a new one.
-fn parse_list_item(item: &str) -> Vec<ParameterChange> {
-    // Every second piece between backticks is code.
-    let code_spans = item.split('`').skip(1).step_by(2);
-    let assignments = code_spans.filter_map(|span| span.split_once(" = "));
-
-    let mut changes = Vec::new();
-    let mut change = ParameterChange::new();
-    for (name, value) in assignments {
-        if change.contains_key(name) {
-            changes.push(std::mem::take(&mut change));
-        }
-        change.insert(name.into(), value.into());
+/// Parses a code span of the form `--set NAME=VALUE --set NAME=VALUE`.
+fn parse_options(options: &str) -> toml::Table {
+    let mut change = toml::Table::new();
+    for assignment in options.split("--set").skip(1) {
+        let (name, value) = assignment.trim().split_once('=').expect(options);
+        change.insert(name.into(), value.parse().unwrap_or_else(|_| value.into()));
     }
-    if !change.is_empty() {
-        changes.push(change);
-    }
-    changes
+    change
 }
 
 /// Parses the changes that a chapter proposes in its section "Change one thing".
-fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
+fn parse_proposed_changes(lesson: &LessonFile) -> Vec<toml::Table> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", lesson.name));
     let text = std::fs::read_to_string(path).unwrap();
     let (_, after_heading) = text
@@ -39,40 +24,21 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
         .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
     let section = after_heading.split("\n## ").next().unwrap();
 
-    let items = section.split("\n* ").skip(1);
-    let changes: Vec<ParameterChange> = items.flat_map(parse_list_item).collect();
+    let mut changes = Vec::new();
+    for item in section.split("\n* ").skip(1) {
+        // Every second piece between backticks is code.
+        let code_spans = item.split('`').skip(1).step_by(2);
+        let options: Vec<&str> = code_spans.filter(|span| span.starts_with("--set")).collect();
+        assert!(!options.is_empty(), "{}: no `--set` in: {item}", lesson.name);
+        changes.extend(options.into_iter().map(parse_options));
+    }
     assert!(!changes.is_empty(), "{} proposes no change", lesson.name);
     changes
 }
 
-/// Applies a change as a student would, by copying the lesson file and editing only the lines of the changed
-/// parameters.
-fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
-    let text = find_builtin_lesson(&lesson.name).unwrap().text;
-    let edit_line = |line: &str| {
-        if let Some((name, _)) = line.split_once(" = ")
-            && let Some(value) = change.get(name)
-        {
-            format!("{name} = {value}\n")
-        } else {
-            format!("{line}\n")
-        }
-    };
-
-    // The section `[perturbed]` sets some of the same parameters, and must stay unchanged.
-    let (head, rest) = text.split_once("[perturbed]").unwrap();
-    let edited_head: String = head.lines().map(edit_line).collect();
-    let modified = LessonFile::parse("yours.toml", &format!("{edited_head}[perturbed]{rest}"));
-    let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
-
-    let parameters = modified.model.parameters();
-    for (name, value) in change {
-        let found = parameters
-            .get(name)
-            .unwrap_or_else(|| panic!("{} has no `{name}`", lesson.name));
-        assert_eq!(found.to_string(), *value, "{}: {name}", lesson.name);
-    }
-    modified
+fn apply_change(lesson: &LessonFile, change: &toml::Table) -> LessonFile {
+    let changed = lesson.with_parameters(change);
+    changed.unwrap_or_else(|error| panic!("{}, {change:?}: {error}", lesson.name))
 }
 
 #[test]

@@ -18,6 +18,7 @@ pub(crate) const RAFT_LESSONS: [&str; 5] = [
 fn short_lessons() -> impl Iterator<Item = LessonFile> {
     [
         "split-brain",
+        "one-request",
         "latency-not-bandwidth",
         "tcp-states",
         "head-of-line",
@@ -45,8 +46,8 @@ pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
 pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
     let describe = |claim: &CheckedClaim| {
         format!(
-            "{}: {}: measured {:?}, predicted {}",
-            claim.variant, claim.name, claim.measured, claim.predicted
+            "{}: {}: predicted {:.3}, measured {:.3?}, tolerance {:.3} {}",
+            claim.variant, claim.name, claim.predicted, claim.measured, claim.tolerance, claim.unit
         )
     };
     claims.iter().filter(|claim| !claim.holds).map(describe).collect()

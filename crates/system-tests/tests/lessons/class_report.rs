@@ -13,6 +13,7 @@ fn submission(student: &str, answers: [&str; 2], is_right: [bool; 2]) -> GradedS
         is_correct: is_right[index],
         is_approximate: false,
         solution: solution.into(),
+        measured: solution.strip_suffix(" %").map(|number| number.parse().unwrap()),
         explanation: String::new(),
         chosen: questions[index]
             .choices

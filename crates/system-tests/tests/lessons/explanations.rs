@@ -3,7 +3,7 @@
 use schism_lesson_models::model_trait::{VariantResults, VariantSetup};
 use schism_lesson_models::predictions::{Measurement, Prediction, check_predictions};
 use schism_lesson_models::text_template::{UNAVAILABLE, format_number};
-use schism_lessons::lessons::lesson_registry::{LESSONS, find_builtin_lesson};
+use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 use schism_lessons::lessons::lesson_text::LessonText;
 use schism_lessons::lessons::{LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
 
@@ -113,20 +113,17 @@ fn builtin_texts_do_not_spell_out_parameters() {
 
 #[test]
 fn changed_parameters_leave_no_meaningless_numbers() {
-    for builtin in LESSONS {
-        let model = find_lesson(builtin.name).unwrap().model;
-        for (name, value) in model.parameters() {
+    for original in builtin_lessons() {
+        for (name, value) in original.model.parameters() {
             let Some(number) = as_number(value) else { continue };
 
             for changed in [0.0, 1.0, number / 2.0, number * 2.0] {
-                let change = format!("\n{name} = {changed}\n");
-                if model.with_parameters(&change.parse().unwrap()).is_err() {
+                let change: toml::Table = format!("{name} = {changed}").parse().unwrap();
+                if original.model.with_parameters(&change).is_err() {
                     continue;
                 }
 
-                // The comment sign disables the previous value.
-                let text = builtin.text.replacen(&format!("\n{name} = "), &format!("{change}#"), 1);
-                let file = LessonFile::parse("own.toml", &text).unwrap();
+                let file = original.with_parameters(&change).unwrap();
                 let shown = file.explain(&runs_as_predicted(&file)).texts().join(" ");
 
                 let is_negative = |word: &str| word.starts_with('-') && word.len() > 1;

@@ -78,6 +78,32 @@ fn number_is_approximate_if_accepted_but_not_exact() {
 }
 
 #[test]
+fn sample_is_not_presented_as_the_exact_answer() {
+    let lesson = lesson();
+    let (_, _, tolerance) = lesson.questions[0].as_numeric().unwrap();
+    let grade = |predicted: f64, holds: bool| {
+        let [claim] = measured_claims(&lesson);
+        let claims = [CheckedClaim {
+            predicted,
+            holds,
+            ..claim
+        }];
+        grade_answers(&lesson, &[predicted.to_string()], &claims).remove(0)
+    };
+    assert_eq!(grade(MEASURED, true).solution, format!("{MEASURED} %"));
+
+    // The expected value is correct even if the sample is farther from it than the question allows.
+    let expected = (MEASURED + 2.0 * tolerance).ceil();
+    let sample = grade(expected, true);
+    assert_eq!(sample.solution, format!("about {expected} % (this run: {MEASURED} %)"));
+    assert!(sample.is_correct && !sample.is_approximate, "{sample:?}");
+
+    let contradicted = grade(expected, false);
+    assert_eq!(contradicted.solution, format!("{MEASURED} % in this run"));
+    assert!(!contradicted.is_correct, "{contradicted:?}");
+}
+
+#[test]
 fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
     // The lesson has a numeric question, followed by a multiple-choice question.
     let lesson = lesson();

@@ -125,7 +125,7 @@ fn invalid_simulations_are_rejected() {
             "has both",
         ),
         ("\"{retries + 2}\"", "500", "`retries` is 500"),
-        ("{ retries =", "{ retrys =", "unknown field `retrys`"),
+        ("{ retries =", "{ retrys =", "unknown parameter `retrys`"),
         ("at_least = 95.0\n", "", "has no bound"),
     ] {
         let message = error_after_edit(from, to);

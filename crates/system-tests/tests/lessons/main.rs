@@ -7,9 +7,7 @@ mod explanations;
 mod grading;
 mod lesson_api;
 mod lesson_files;
-mod lesson_report;
-mod packetized_stream;
-mod page_load;
+mod parameters;
 mod quic;
 #[path = "../playground/requests.rs"]
 mod requests;

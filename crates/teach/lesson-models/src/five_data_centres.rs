@@ -5,18 +5,17 @@
 //! A linearizable read takes just as long, because the leader confirms its leadership with a majority (Raft
 //! dissertation, section 6.4).
 
-use crate::evidence_tables::{decimal_millis, percentile};
+use crate::evidence_tables::decimal_millis;
 use crate::model_description::describe_model;
 use crate::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
 use crate::network_diagram::NetworkDiagram;
-use crate::predictions::Tolerance::{Absolute, Relative};
+use crate::predictions::Tolerance::Absolute;
 use crate::predictions::{Measurement, Predictions};
 use crate::replication_helpers::{
-    OperationFilter, OperationKind, availability_table, builtin_scenario, majority, percent_served, run_checked,
-    timeout_s,
+    KEY_NAME, OperationFilter, OperationKind, PlannedRequest, builtin_scenario, majority, percent_served,
+    request_table, run_checked, run_with_descriptions, timeout_s, to_script,
 };
 use crate::simulation_helpers::{Period, timed_fault};
-use schism_checks::history::OperationStatus;
 use schism_faults::kinds::Crash;
 use schism_faults::schedule::{Fault, Target};
 use schism_kv::RAFT;
@@ -29,32 +28,43 @@ const TOKYO: &str = "leader-in-tokyo";
 const THREE_TWO: &str = "three-two";
 const TWO_TWO_ONE: &str = "two-two-one";
 
-const WRITE_NEAR: &str = "write latency from Frankfurt";
-const WRITE_FAR: &str = "write latency from Tokyo";
-const READ_NEAR: &str = "read latency from Frankfurt";
+const WRITE: &str = "fastest write";
+const READ: &str = "fastest read";
 const ONE_DOWN: &str = "served in time, one site down";
 const TWO_DOWN: &str = "served in time, two sites down";
 
-const CITIES: [&str; 5] = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
+/// The only customer, and her city.
+const ANA: u32 = 0;
+const HOME: &str = "frankfurt";
+
+/// The period in which latencies are measured: after the first election and before the first fault.
+const FAULT_FREE_PERIOD: Period = Period::new(5.0, 24.0);
+/// The numbers of reads and then of writes in that period. There are several, because some wait for a heartbeat.
+/// There are enough writes that the picture shows the cities instead of a table of short logs.
+const FAULT_FREE_READS: u32 = 6;
+const FAULT_FREE_WRITES: u32 = 18;
+/// The time between those requests, in seconds. It is not a multiple of the heartbeat interval.
+const REQUEST_INTERVAL_S: f64 = 0.78;
+/// The allowance for the disks and the simulator's ticks, which the predicted latency leaves out.
+const LATENCY_TOLERANCE_MS: f64 = 6.0;
 
 /// The time at which the largest site crashes, in seconds.
-const ONE_DOWN_S: f64 = 42.0;
+const ONE_DOWN_S: f64 = 24.0;
 /// The time at which the two largest sites crash, in seconds.
-const TWO_DOWN_S: f64 = 76.0;
+const TWO_DOWN_S: f64 = 58.0;
 /// The length of each outage, in seconds.
-const DOWN_S: f64 = 24.0;
-/// The time within which every node detects an outage, in seconds.
-const DETECTION_S: f64 = 12.0;
-/// The period in which latencies are measured: after the first election and before the first fault.
-const FAULT_FREE_PERIOD: Period = Period::new(8.0, 41.0);
-/// The latency quantile that is measured. At least this fraction of operations is delayed only by network distance.
-const UNDISTURBED_QUANTILE: f64 = 0.25;
+const DOWN_S: f64 = 28.0;
+/// The times of the writes after the start of an outage, in seconds. They are more than a timeout apart, and the last
+/// one times out before the outage ends.
+const OUTAGE_WRITES_S: [f64; 4] = [2.0, 8.5, 15.0, 21.5];
+/// The time within which a majority elects a new leader and Ana finds it, in seconds.
+const DETECTION_S: f64 = 14.0;
 
-/// The lesson's parameters, documented with their symbols in `lessons/five-data-centres.toml`.
+/// The lesson's parameters, documented in `lessons/five-data-centres.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FiveDataCentres {
-    operations_per_s: f64,
+    virginia_ms: u64,
     tokyo_ms: u64,
 }
 
@@ -89,46 +99,64 @@ fn leader_city(variant: &str) -> &'static str {
     city
 }
 
-/// Returns a site with one client for each city, starting with the cities that have voters.
-fn sites(variant: &str) -> Vec<SiteConfig> {
-    let mut sites = Vec::new();
-    for &(city, nodes) in voters(variant) {
-        sites.push(SiteConfig::new(city, nodes, 1));
-    }
-    for city in CITIES {
-        if !sites.iter().any(|site| site.name == city) {
-            sites.push(SiteConfig::new(city, 0, 1));
+/// Returns Ana's requests: reads and writes before the first fault, and writes during each outage.
+fn requests() -> Vec<PlannedRequest> {
+    let client = ANA;
+    let mut requests = Vec::new();
+    for index in 0..FAULT_FREE_READS + FAULT_FREE_WRITES {
+        let at_s = FAULT_FREE_PERIOD.from_s + f64::from(index) * REQUEST_INTERVAL_S;
+        if index < FAULT_FREE_READS {
+            requests.push(PlannedRequest::Read { client, at_s });
+        } else {
+            requests.push(PlannedRequest::Write { client, at_s });
         }
     }
-    sites
+
+    for outage_s in [ONE_DOWN_S, TWO_DOWN_S] {
+        for after_s in OUTAGE_WRITES_S {
+            let at_s = outage_s + after_s;
+            requests.push(PlannedRequest::Write { client, at_s });
+        }
+    }
+    requests
 }
 
 impl FiveDataCentres {
-    /// Builds the five-city scenario with the variant's voters.
+    /// Builds the five-city scenario with the variant's voters and outages.
     fn scenario(&self, variant: &str) -> Scenario {
         let mut scenario = builtin_scenario("five-data-centres");
-        scenario.settings.sites = sites(variant);
-        for between in &mut scenario.settings.latency.between {
-            if between.b == "tokyo" && ["frankfurt", "dublin"].contains(&between.a.as_str()) {
-                between.ms = self.tokyo_ms;
+        let settings = &mut scenario.settings;
+        let site = |&(city, nodes): &(&str, u16)| SiteConfig::new(city, nodes, u16::from(city == HOME));
+        settings.sites = voters(variant).iter().map(site).collect();
+        settings.names.clients = vec!["Ana".into()];
+        settings.names.keys = vec![KEY_NAME.into()];
+
+        let has_site = |city: &str| voters(variant).iter().any(|(name, _)| *name == city);
+        let links = &mut settings.latency.between;
+        links.retain(|link| has_site(&link.a) && has_site(&link.b));
+        for link in links {
+            match (link.a.as_str(), link.b.as_str()) {
+                (HOME, "virginia") => link.ms = self.virginia_ms,
+                (HOME, "tokyo") => link.ms = self.tokyo_ms,
+                _ => {}
             }
         }
 
-        let duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
-        scenario.settings.timing.duration_ms = duration_ms;
-        scenario.workload.operations = (self.operations_per_s * duration_ms as f64 / 1000.0) as u32;
-        scenario.workload.cas = 0;
+        // Delays are rounded to the tick, and the parameters may be any number of milliseconds.
+        settings.timing.tick_ms = 1;
+        settings.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 1.0) * 1000.0) as u64;
+        scenario.workload.keys = 1;
+
+        let one_down = crash_largest_sites(variant, 1, ONE_DOWN_S);
+        let two_down = crash_largest_sites(variant, 2, TWO_DOWN_S);
+        scenario.faults = [one_down, two_down].concat();
         scenario
     }
 
-    /// Generates the scenario's script and moves each operation to the start of a simulator tick. The simulator treats
-    /// a message sent during a tick as if it had been sent at the start of that tick. Without the alignment, a message
-    /// could appear to arrive up to one tick sooner than the distance allows.
-    fn align_to_ticks(spec: &mut RunSpec) {
-        let tick = spec.settings.timing.tick();
-        for scripted in &mut spec.script {
-            scripted.at_us = scripted.at().round_down(tick).as_micros();
-        }
+    fn spec(&self, setup: &VariantSetup) -> Result<RunSpec, RunError> {
+        let mut spec = generate(self.scenario(setup.variant), RAFT, setup.seed)?;
+        spec.script = to_script(requests());
+        Ok(spec)
     }
 
     /// Returns the round-trip time between two cities, in milliseconds.
@@ -153,18 +181,19 @@ impl FiveDataCentres {
         round_trips_ms[needed_followers - 1]
     }
 
-    /// Predicts the latency of operations from Frankfurt and from Tokyo.
     fn predict_latency(&self, variant: &'static str, claims: &mut Predictions) {
         let scenario = self.scenario(variant);
-        let commit_ms = Self::commit_ms(&scenario, variant);
-        for (claim, city) in [
-            (WRITE_NEAR, "frankfurt"),
-            (READ_NEAR, "frankfurt"),
-            (WRITE_FAR, "tokyo"),
-        ] {
-            let latency_ms = Self::round_trip_ms(&scenario, city, leader_city(variant)) + commit_ms;
-            let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
-            claims.add(claim, variant, (latency_ms, "ms"), Relative(0.15), rationale);
+        let latency_ms =
+            Self::round_trip_ms(&scenario, HOME, leader_city(variant)) + Self::commit_ms(&scenario, variant);
+        let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
+        for claim in [WRITE, READ] {
+            claims.add(
+                claim,
+                variant,
+                (latency_ms, "ms"),
+                Absolute(LATENCY_TOLERANCE_MS),
+                rationale,
+            );
         }
     }
 }
@@ -177,7 +206,7 @@ fn predict_availability(variant: &'static str, claims: &mut Predictions) {
         let remaining = total - crashed.len() as u16;
         let availability = if remaining >= majority(total) { 100.0 } else { 0.0 };
         let rationale = format!("{remaining} of {total} voters remain");
-        claims.add(claim, variant, (availability, "%"), Absolute(5.0), rationale);
+        claims.add(claim, variant, (availability, "%"), Absolute(0.0), rationale);
     }
 }
 
@@ -207,17 +236,20 @@ describe_model!(FiveDataCentres, "five-data-centres");
 
 impl LessonModel for FiveDataCentres {
     fn derived_values(&self) -> Vec<DerivedValue> {
-        let scenario = self.scenario(FRANKFURT);
+        let fault_free = f64::from(FAULT_FREE_READS + FAULT_FREE_WRITES);
+        let per_outage = OUTAGE_WRITES_S.len() as f64;
         vec![
-            ("quiet_from_s", FAULT_FREE_PERIOD.from_s),
-            ("quiet_until_s", FAULT_FREE_PERIOD.until_s),
-            ("undisturbed", UNDISTURBED_QUANTILE),
+            ("reads", FAULT_FREE_READS.into()),
+            ("writes", FAULT_FREE_WRITES.into()),
             ("down_s", DOWN_S),
             ("one_down_s", ONE_DOWN_S),
             ("two_down_s", TWO_DOWN_S),
             ("noticed_s", DETECTION_S),
-            ("timeout_s", timeout_s(&scenario.settings)),
-            ("tick_ms", scenario.settings.timing.tick_ms as f64),
+            ("timeout_s", timeout_s(&self.scenario(FRANKFURT).settings)),
+            // The slides show the last request of each period.
+            ("healthy_request", fault_free),
+            ("one_down_request", fault_free + per_outage),
+            ("two_down_request", fault_free + 2.0 * per_outage),
         ]
     }
 
@@ -225,9 +257,7 @@ impl LessonModel for FiveDataCentres {
         let latency = self.scenario(FRANKFURT).settings.latency;
         let diagram = |variant| {
             let title = format!("{} cities, with one-way delays from Frankfurt", voters(variant).len());
-            NetworkDiagram::new(title, voters(variant), |city| {
-                Some(latency.one_way_ms("frankfurt", city))
-            })
+            NetworkDiagram::new(title, voters(variant), |city| Some(latency.one_way_ms(HOME, city)))
         };
         [THREE_TWO, TWO_TWO_ONE, FRANKFURT].map(diagram).into()
     }
@@ -239,20 +269,18 @@ impl LessonModel for FiveDataCentres {
         }
     }
 
+    fn run_for_slides(&self, setup: &VariantSetup) -> Result<Option<CompletedRun>, RunError> {
+        run_with_descriptions(&self.spec(setup)?, RAFT).map(Some)
+    }
+
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let mut scenario = self.scenario(setup.variant);
-        let one_down = crash_largest_sites(setup.variant, 1, ONE_DOWN_S);
-        let two_down = crash_largest_sites(setup.variant, 2, TWO_DOWN_S);
-        scenario.faults = [one_down, two_down].concat();
+        let around_outage = Period::new(ONE_DOWN_S - 3.0 * REQUEST_INTERVAL_S, ONE_DOWN_S + DOWN_S);
+        let evidence = |run: &_| request_table(run, &[around_outage]);
 
-        let mut spec = generate(scenario, RAFT, setup.seed)?;
-        FiveDataCentres::align_to_ticks(&mut spec);
-
-        run_checked(&spec, RAFT, availability_table, |run| {
+        run_checked(&self.spec(setup)?, RAFT, evidence, |run| {
             vec![
-                Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", OperationKind::Write)),
-                Measurement::new(READ_NEAR, undisturbed_ms(run, "frankfurt", OperationKind::Read)),
-                Measurement::new(WRITE_FAR, undisturbed_ms(run, "tokyo", OperationKind::Write)),
+                Measurement::new(WRITE, fastest_ms(run, OperationKind::Write)),
+                Measurement::new(READ, fastest_ms(run, OperationKind::Read)),
                 Measurement::new(ONE_DOWN, served_during_outage(run, ONE_DOWN_S)),
                 Measurement::new(TWO_DOWN, served_during_outage(run, TWO_DOWN_S)),
             ]
@@ -260,32 +288,22 @@ impl LessonModel for FiveDataCentres {
     }
 }
 
-/// Returns the percentage of operations served during the outage that starts at `at_s`, once it has been detected.
+/// Returns the percentage of writes served during the outage that starts at `at_s`, once it has been detected.
 fn served_during_outage(run: &CompletedRun, at_s: f64) -> f64 {
     let filter = OperationFilter {
-        sites: &CITIES,
-        period: Period::new(at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.spec.settings)),
-        kind: OperationKind::Any,
+        sites: &[HOME],
+        period: Period::new(at_s + DETECTION_S, at_s + DOWN_S),
+        kind: OperationKind::Write,
     };
     percent_served(run, filter)
 }
 
-/// Returns the latency of a city's undisturbed writes or reads before the first fault, in milliseconds.
-fn undisturbed_ms(run: &CompletedRun, city: &str, kind: OperationKind) -> f64 {
-    let clients = run.spec.settings.client_sites();
-    let is_in_city = |client: u32| {
-        clients
-            .get(client as usize)
-            .is_some_and(|site| run.spec.settings.sites[*site].name == city)
-    };
-
-    let latencies = run
-        .history
-        .operations
-        .iter()
-        .filter(|operation| is_in_city(operation.client) && kind.matches(&operation.op))
-        .filter(|operation| FAULT_FREE_PERIOD.contains(operation.start))
-        .filter(|operation| matches!(operation.status, OperationStatus::Ok { .. }))
+/// Returns the lowest latency of a write or a read before the first fault, in milliseconds.
+fn fastest_ms(run: &CompletedRun, kind: OperationKind) -> f64 {
+    let operations = run.history.operations.iter();
+    let latencies = operations
+        .filter(|operation| kind.matches(&operation.op) && FAULT_FREE_PERIOD.contains(operation.start))
+        .filter(|operation| operation.outcome().is_some())
         .map(|operation| operation.end - operation.start);
-    percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, decimal_millis)
+    latencies.min().map_or(f64::NAN, decimal_millis)
 }

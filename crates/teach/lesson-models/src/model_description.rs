@@ -23,6 +23,9 @@ pub struct ModelDescription {
     pub(crate) modelled: Vec<String>,
     /// The minimum and maximum of each parameter whose range does not depend on others.
     pub bounds: BTreeMap<&'static str, (f64, f64)>,
+    /// The reason for each range that depends on other parameters, as a clause of an error message.
+    #[serde(default)]
+    pub bound_reasons: BTreeMap<&'static str, String>,
 }
 
 /// One design of the system that a lesson studies.

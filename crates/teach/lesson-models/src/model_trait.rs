@@ -1,8 +1,9 @@
 //! The trait that each lesson's model implements, and its inputs and outputs.
 
 use crate::evidence_tables::EvidenceTable;
-use crate::model_description::{LessonVariant, ModelDescription, as_number};
+use crate::model_description::{LessonVariant, ModelDescription};
 use crate::network_diagram::NetworkDiagram;
+use crate::parameter_bounds::check_bounds;
 use crate::predictions::{Measurement, Prediction, Predictions};
 use crate::raft_script::RaftScript;
 use crate::text_template::TextValues;
@@ -11,6 +12,7 @@ use crate::validation_error::ValidationError;
 use schism_faults::schedule::Fault;
 use schism_report::slides::truncate_run;
 use schism_run::{CompletedRun, RunError};
+use schism_scenario::name_suggestions::allowed_names_help;
 use schism_scenario::{ScenarioError, TomlDocument};
 use schism_trace::digest::Digest;
 use schism_trace::time::ScenarioTime;
@@ -75,7 +77,8 @@ pub(crate) type DerivedValue = (&'static str, f64);
 /// names end with their units. Predictions depend only on this struct, so they cannot observe a run.
 pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     /// Returns the allowed ranges of the parameters whose limits depend on other parameters. Constant ranges are
-    /// defined in the lesson's file in `descriptions/` and are checked first.
+    /// defined in the lesson's file in `descriptions/` and are checked first. That file also gives the reason for
+    /// each of these ranges.
     fn bounds(&self) -> Vec<ParameterBound> {
         Vec::new()
     }
@@ -207,11 +210,21 @@ pub trait ModelParameters {
     /// Returns the parameters as they appear in a lesson file.
     fn parameters(&self) -> toml::Table;
 
-    /// Returns a copy of the model with some parameters replaced.
+    /// Returns a copy of the model with some parameters replaced. A whole number may be an integer or a float.
     ///
     /// # Errors
     /// Returns an error if a parameter is unknown, has the wrong type, or is out of range.
-    fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError>;
+    fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
+        let changed = self.with_unchecked_parameters(changes)?;
+        check_bounds(&*changed, &self.parameters()).map_err(|rejected| rejected.error)?;
+        Ok(changed)
+    }
+
+    /// Like [`ModelParameters::with_parameters`], but the copy must pass [`check_bounds`] before it is used.
+    ///
+    /// # Errors
+    /// Returns an error if a parameter is unknown or has the wrong type.
+    fn with_unchecked_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError>;
 }
 
 impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters for M {
@@ -219,26 +232,49 @@ impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters fo
         toml::Table::try_from(self).expect("parameters serialize to TOML")
     }
 
-    fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
-        let merged: toml::Table = self.parameters().into_iter().chain(changes.clone()).collect();
-        let changed: M = merged.try_into().map_err(|error: toml::de::Error| {
-            ValidationError::new(
-                error.message(),
-                "use the parameter names and types that are listed in `[parameters]`",
-            )
-        })?;
+    fn with_unchecked_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
+        let mut parameters = self.parameters();
+        let mut changed = None;
 
-        match find_out_of_range(&changed) {
-            Some((_, error)) => Err(error),
-            None => Ok(Arc::new(changed)),
+        // serde's errors do not name the field, so the changes are applied one at a time.
+        for (name, value) in changes {
+            let original = replace_parameter(&mut parameters, name, value)?;
+            let model: M = parameters.clone().try_into().map_err(|error: toml::de::Error| {
+                let problem = format!("`{name}` is {value}: {}", error.message());
+                ValidationError::new(problem, format!("write a value such as {original}"))
+            })?;
+            changed = Some(model);
         }
+
+        let unchanged = || parameters.try_into().expect("parameters deserialize from TOML");
+        Ok(Arc::new(changed.unwrap_or_else(unchanged)))
     }
 }
 
-/// Parses and validates a lesson's parameters.
+/// Sets an existing parameter, and returns its previous value.
+fn replace_parameter(
+    parameters: &mut toml::Table,
+    name: &str,
+    value: &toml::Value,
+) -> Result<toml::Value, ValidationError> {
+    let Some(slot) = parameters.get_mut(name) else {
+        let names: Vec<&str> = parameters.keys().map(String::as_str).collect();
+        let help = allowed_names_help(name, names);
+        return Err(ValidationError::new(format!("unknown parameter `{name}`"), help));
+    };
+
+    // serde reads an integer as a float, but not the other way round.
+    let value = match *value {
+        toml::Value::Float(number) if slot.is_integer() && number.fract() == 0.0 => (number as i64).into(),
+        _ => value.clone(),
+    };
+    Ok(std::mem::replace(slot, value))
+}
+
+/// Parses a lesson's parameters. The model must pass [`check_bounds`] before it is used.
 ///
 /// # Errors
-/// Returns an error, with its position in `document`, if a parameter is unknown, has the wrong type, or is out of range.
+/// Returns an error, with its position in `document`, if a parameter is unknown or has the wrong type.
 pub fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
     document: TomlDocument<'_>,
     value: &Spanned<DeValue<'_>>,
@@ -246,39 +282,5 @@ pub fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
     let model: M = document.deserialize(value)?;
     // Reject integers that fit in a `u64` field but are too large for TOML. They would make `parameters` panic.
     document.deserialize::<toml::Table>(value)?;
-
-    if let Some((field, ValidationError { problem, help })) = find_out_of_range(&model) {
-        let table = value.get_ref().as_table();
-        let span = table
-            .and_then(|table| table.get(field))
-            .map_or(value.span(), Spanned::span);
-        return Err(document.error(span, problem, help));
-    }
     Ok(Arc::new(model))
-}
-
-/// Returns the first parameter that is out of range, and the corresponding error.
-fn find_out_of_range(model: &impl LessonModel) -> Option<(&'static str, ValidationError)> {
-    let parameters = model.parameters();
-    let check = |(field, allowed): ParameterBound| {
-        let value = as_number(&parameters[field]).expect("only numbers have bounds");
-        if allowed.contains(&value) {
-            return None;
-        }
-
-        let help = if allowed.is_empty() {
-            "the other parameters leave no valid value; move them closer to their original values".to_owned()
-        } else {
-            format!("allowed: {} to {}", allowed.start(), allowed.end())
-        };
-        Some((field, ValidationError::new(format!("`{field}` is {value}"), help)))
-    };
-
-    // The derived bounds are computed only from parameters that are within their constant bounds.
-    for (&field, &(min, max)) in &model.description().bounds {
-        if let Some(found) = check((field, min..=max)) {
-            return Some(found);
-        }
-    }
-    model.bounds().into_iter().find_map(check)
 }

@@ -2,17 +2,16 @@
 //! and faults, and use the standard checkers.
 
 use crate::evidence_tables::{EvidenceTable, percent};
-use crate::model_trait::{DerivedValue, VariantResults};
+use crate::model_trait::VariantResults;
 use crate::predictions::Measurement;
 use crate::simulation_helpers::{Period, time_from_secs, timed_fault};
-use crate::text_template::format_number;
 use crate::traced_request::RunTraces;
 use schism_checks::history::{Operation, OperationStatus};
 use schism_faults::kinds::Partition;
 use schism_faults::schedule::{Fault, Target};
 use schism_run::{CompletedRun, RunError, RunOptions, RunOutcome, System, execute};
-use schism_scenario::{RunSettings, RunSpec, Scenario, find_built_in};
-use schism_trace::kv::Op;
+use schism_scenario::{RunSettings, RunSpec, Scenario, ScriptedOp, find_built_in};
+use schism_trace::kv::{Key, Op, Response};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId};
 use std::collections::BTreeSet;
@@ -36,38 +35,12 @@ pub(crate) fn partition(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
     timed_fault(at_s, for_s, Partition { groups }.into())
 }
 
-/// The time that all nodes need to react to a partition, as a multiple of the maximum election timeout.
-pub(crate) const SETTLE_TIMEOUTS: f64 = 3.0;
 /// The time for which clients continue after the last fault, in seconds.
 const RECOVERY_S: f64 = 8.0;
 
 /// Returns the client timeout in seconds.
 pub(crate) fn timeout_s(settings: &RunSettings) -> f64 {
     settings.timing.operation_timeout_ms as f64 / 1000.0
-}
-
-/// Returns the measurement period within a partition.
-///
-/// The period starts once every node has reacted to the partition. It ends one client timeout before the partition
-/// heals, so that no measured operation can succeed by waiting for the partition to end.
-pub(crate) fn settled_period(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> Period {
-    let election_s = scenario.settings.timing.election_max_ms as f64 / 1000.0;
-    Period::new(
-        partition_at_s + SETTLE_TIMEOUTS * election_s,
-        partition_at_s + partition_s - timeout_s(&scenario.settings),
-    )
-}
-
-/// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
-pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) -> Vec<DerivedValue> {
-    let scenario = builtin_scenario("split-brain");
-    let Period { from_s, until_s } = settled_period(&scenario, partition_at_s, partition_s);
-    vec![
-        ("healed_s", partition_at_s + partition_s),
-        ("from_s", from_s),
-        ("until_s", until_s),
-        ("timeout_s", timeout_s(&scenario.settings)),
-    ]
 }
 
 /// Resizes a scenario to outlast its faults, keeping the operation rate.
@@ -96,6 +69,11 @@ pub(crate) fn run_checked(
     })
 }
 
+/// Runs a system for a lesson's slides, which label its messages.
+pub(crate) fn run_with_descriptions(spec: &RunSpec, system: System) -> Result<CompletedRun, RunError> {
+    execute(spec, system, &RunOptions::default().with_message_descriptions(true))
+}
+
 /// A selection of offered operations by site, period and kind.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OperationFilter<'a> {
@@ -122,6 +100,39 @@ impl OperationKind {
             OperationKind::Any => true,
         }
     }
+}
+
+/// The name of the only key in a lesson whose customers read and write.
+pub(crate) const KEY_NAME: &str = "x";
+
+/// A read or a write of [`KEY_NAME`] that a customer makes in a lesson.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PlannedRequest {
+    Read { client: u32, at_s: f64 },
+    Write { client: u32, at_s: f64 },
+}
+
+/// Converts `requests`, which must be ordered by time, to a script.
+pub(crate) fn to_script(requests: impl IntoIterator<Item = PlannedRequest>) -> Vec<ScriptedOp> {
+    let key = Key(0);
+    let mut script = Vec::new();
+    for (id, request) in (1..).zip(requests) {
+        // By convention, a write's value is its operation ID.
+        let value = u64::from(id);
+        let (client, at_s, op) = match request {
+            PlannedRequest::Read { client, at_s } => (client, at_s, Op::Get { key }),
+            PlannedRequest::Write { client, at_s } => (client, at_s, Op::Put { key, value }),
+        };
+        script.push(ScriptedOp {
+            id,
+            client,
+            at_us: time_from_secs(at_s).as_micros(),
+            op,
+            fixed_expectation: false,
+            node: None,
+        });
+    }
+    script
 }
 
 impl OperationFilter<'_> {
@@ -169,51 +180,37 @@ pub(crate) fn has_split_brain(outcome: &RunOutcome) -> bool {
     outcome.conflicting_acks > 0
 }
 
-/// Builds a table of each site's availability around the first fault, in two-second steps.
-pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
-    let sites: Vec<&str> = run
-        .spec
-        .settings
-        .sites
-        .iter()
-        .filter(|site| site.clients > 0)
-        .map(|site| site.name.as_str())
-        .collect();
-    let mut header = vec!["offered at second"];
-    header.extend(&sites);
-    let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);
+/// Builds a table of the [`PlannedRequest`]s in `periods`, and their responses.
+pub(crate) fn request_table(run: &CompletedRun, periods: &[Period]) -> EvidenceTable {
+    let settings = &run.spec.settings;
+    let client_sites = settings.client_sites();
+    let header = ["customer", "second", "request", "response", "after (ms)"];
+    let mut table = EvidenceTable::new("some of the customers' requests", &header);
 
-    let schedule = run.plan.faults();
-    let centre_without_faults_ms = 8000;
-    let first_fault_ms = schedule.iter().map(|fault| fault.at_ms).min();
-    let centre_s = first_fault_ms.unwrap_or(centre_without_faults_ms) as f64 / 1000.0;
-    for step in -2..3 {
-        let period = Period::starting_at(centre_s + 2.0 * f64::from(step), 2.0);
-        let mut row = vec![format!(
-            "{} to {}",
-            format_number(period.from_s.max(0.0)),
-            format_number(period.until_s)
-        )];
-        for site in &sites {
-            row.push(availability_cell(run, site, period));
-        }
-        table.push_row(row);
+    let is_shown = |operation: &&Operation| periods.iter().any(|period| period.contains(operation.planned));
+    for operation in run.history.operations.iter().filter(is_shown) {
+        let client = operation.client as usize;
+        let site = &settings.sites[client_sites[client]].name;
+        let request = match operation.op {
+            Op::Put { value, .. } => format!("write {KEY_NAME} = {value}"),
+            _ => format!("read {KEY_NAME}"),
+        };
+        let response = match operation.outcome() {
+            Some(Response::Value(Some(value))) => format!("{KEY_NAME} is {value}"),
+            Some(Response::Value(None)) => "not found".to_owned(),
+            Some(_) => "done".to_owned(),
+            None => "none".to_owned(),
+        };
+
+        table.push_row([
+            format!("{} ({site})", settings.names.clients[client]),
+            format!("{:.1}", operation.planned.as_secs_f64()),
+            request,
+            response,
+            (operation.end - operation.start).as_millis().to_string(),
+        ]);
     }
     table
-}
-
-fn availability_cell(run: &CompletedRun, site: &str, period: Period) -> String {
-    let filter = OperationFilter {
-        sites: &[site],
-        period,
-        kind: OperationKind::Any,
-    };
-    let availability = percent_served(run, filter);
-    if availability.is_nan() {
-        "-".into()
-    } else {
-        format!("{availability:.0} %")
-    }
 }
 
 /// Returns the time of the last delivery from `sender` to `receiver`, up to and including `until`.

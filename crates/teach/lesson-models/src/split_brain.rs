@@ -10,14 +10,14 @@ use crate::predictions::Tolerance::Absolute;
 use crate::predictions::{Measurement, Predictions};
 use crate::replication_helpers::{
     OperationFilter, OperationKind, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table,
-    majority, partition, percent_served, run_checked,
+    majority, partition, percent_served, run_checked, run_with_descriptions,
 };
 use crate::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism_checks::history::{Operation, OperationStatus};
 use schism_faults::kinds::Crash;
 use schism_faults::schedule::{Fault, Target};
 use schism_run::cluster_state::ClusterState;
-use schism_run::{CompletedRun, RunError, RunOptions, System, execute, generate};
+use schism_run::{CompletedRun, RunError, System, generate};
 use schism_scenario::{RunSpec, ScriptedOp, SiteConfig};
 use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};
@@ -378,8 +378,7 @@ impl LessonModel for SplitBrain {
 
     fn run_for_slides(&self, setup: &VariantSetup) -> Result<Option<CompletedRun>, RunError> {
         let system = system_of(setup.variant);
-        let options = RunOptions::default().with_message_descriptions(true);
-        execute(&self.spec(setup, system)?, system, &options).map(Some)
+        run_with_descriptions(&self.spec(setup, system)?, system).map(Some)
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {

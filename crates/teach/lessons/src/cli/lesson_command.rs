@@ -3,13 +3,14 @@
 use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
 use super::list_command;
+use super::parameter_changes::{ParameterChange, apply_changes, format_sliders, with_example_change, without_sliders};
 use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{self, LessonFile, VariantComparison, case_study};
+use crate::playground::lesson_api::RecordedLesson;
 use crate::report::case_study_view::CaseStudySteps;
-use crate::report::lesson_html;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
 use crate::report::terminal_text::{format_assumptions, format_claims, format_introduction, split_paragraphs};
@@ -58,12 +59,18 @@ struct PredictionArgs {
     /// Comma-separated answers to all questions (numbers and letters).
     #[arg(long)]
     answer: Option<String>,
+    /// Change a parameter of the lesson; may be repeated.
+    #[arg(long = "set", value_name = "NAME=VALUE", conflicts_with = "student")]
+    changes: Vec<ParameterChange>,
     /// Show the results without answering.
     #[arg(long, conflicts_with_all = ["answer", "student"])]
     reveal: bool,
-    /// Write the lesson's slides to FILE or, if it has none, the charts of --reveal.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student"])]
+    /// Write the lesson to FILE, as a page that works offline.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student", "reveal"])]
     html: Option<PathBuf>,
+    /// Write the lesson's slides for a projector to FILE.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student", "reveal", "html"])]
+    slides: Option<PathBuf>,
 }
 
 impl PredictionArgs {
@@ -72,8 +79,10 @@ impl PredictionArgs {
         let given = [
             ("--student", self.student.is_some()),
             ("--answer", self.answer.is_some()),
+            ("--set", !self.changes.is_empty()),
             ("--reveal", self.reveal),
             ("--html", self.html.is_some()),
+            ("--slides", self.slides.is_some()),
         ];
         given
             .into_iter()
@@ -94,13 +103,11 @@ struct LessonResults {
     answer: Option<Vec<String>>,
 }
 
-impl LessonResults {
-    fn status(&self) -> CommandStatus {
-        if self.comparison.all_claims_hold() {
-            CommandStatus::Expected
-        } else {
-            CommandStatus::Violation
-        }
+fn claims_status(comparison: &VariantComparison) -> CommandStatus {
+    if comparison.all_claims_hold() {
+        CommandStatus::Expected
+    } else {
+        CommandStatus::Violation
     }
 }
 
@@ -134,7 +141,7 @@ impl LessonArgs {
             return run_case_study(case, self.seed.seed, &self.steps, terminal);
         }
 
-        let lesson_file = load_lesson(name)?;
+        let lesson_file = apply_changes(load_lesson(name)?, &self.prediction.changes)?;
         if let Some(option) = self.first_case_option() {
             let example = lesson_file.lesson.example_answers();
             return Err(CliError::Usage(format!(
@@ -163,7 +170,7 @@ impl LessonArgs {
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
         let options = &self.prediction;
-        ensure_no_overwrite([name], &[("--html", &options.html)])?;
+        ensure_no_overwrite([name], &[("--html", &options.html), ("--slides", &options.slides)])?;
 
         let seed = match &options.student {
             Some(student) => student_seed(student, &lesson_file.name),
@@ -172,15 +179,9 @@ impl LessonArgs {
         let mut lesson_file = lesson_file.with_shuffled_choices(seed);
         let submission_path = self.submission_path(name, &lesson_file)?;
 
-        // Slides ask the questions themselves.
-        if options.html.is_some() && !options.reveal {
-            if lesson_file.lesson.slides.is_empty() {
-                return Err(CliError::Usage(format!(
-                    "`{name}` has no slides; add --reveal to write charts of its results"
-                )));
-            }
-            update_answer_key(&mut lesson_file, seed, terminal)?;
-            return self.write_html(name, &lesson_file, None, terminal);
+        // The pages ask the questions themselves.
+        if let Some(path) = options.html.as_ref().or(options.slides.as_ref()) {
+            return self.write_page(name, &mut lesson_file, path, terminal);
         }
 
         // Reject invalid answers before any output, unless the questions depend on the runs.
@@ -194,9 +195,8 @@ impl LessonArgs {
             let text = format_introduction(&lesson_file.name, &lesson_file.title, &background, terminal.style);
             print_text(terminal, &text);
         }
-        update_answer_key(&mut lesson_file, seed, terminal)?;
 
-        let Some(results) = self.ask_and_simulate(&lesson_file, seed, terminal)? else {
+        let Some(results) = self.ask_and_simulate(&mut lesson_file, seed, terminal)? else {
             self.print_answer_command(name, &lesson_file, terminal);
             return Ok(CommandStatus::Expected);
         };
@@ -212,48 +212,46 @@ impl LessonArgs {
             self.print_results(name, &lesson_file, &results, submission_path.as_deref(), terminal);
         }
 
-        self.write_html(name, &lesson_file, Some(&results), terminal)
+        Ok(claims_status(&results.comparison))
     }
 
-    /// Writes the slides, or else the charts of the results, if `--html` was given. Returns the command's status.
-    fn write_html(
+    /// Writes the file of `--html` or `--slides`, and lists the slides that do not apply.
+    fn write_page(
         &self,
         name: &str,
-        lesson_file: &LessonFile,
-        results: Option<&LessonResults>,
+        lesson_file: &mut LessonFile,
+        path: &Path,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
-        let status = results.map_or(CommandStatus::Expected, LessonResults::status);
-        let Some(path) = &self.prediction.html else {
-            return Ok(status);
-        };
-
         let seed = self.seed.seed;
-        let page = match results {
-            Some(results) if lesson_file.lesson.slides.is_empty() => {
-                lesson_html::render_lesson_report(lesson_file, &results.comparison, &reveal_command(name, seed))
-            }
-            _ => render_slides(lesson_file, seed, terminal)?,
+        let comparison = simulate_all(lesson_file, seed, terminal)?;
+
+        let page = if self.prediction.slides.is_some() {
+            render_slides(lesson_file, &comparison, terminal)?
+        } else {
+            // The page adds the values of its sliders to the command.
+            let changes = without_sliders(&self.prediction.changes, &lesson_file.sliders);
+            let recorded = RecordedLesson::new(lesson_file, &comparison, reveal_command(name, &changes, seed))?;
+            print_notices(recorded.notices(), terminal);
+            recorded.to_html()
         };
 
         let mut write_errors = DeferredWriteErrors::default();
         write_errors.write_html(&page, path, terminal)?;
-        Ok(write_errors.final_status(status))
+        Ok(write_errors.final_status(claims_status(&comparison)))
     }
 
     /// Shows the questions, takes the answers from `--answer` or from the terminal, and simulates all variants. Returns
     /// `None` if the results must stay hidden, because there are neither answers nor `--reveal`.
     fn ask_and_simulate(
         &self,
-        lesson_file: &LessonFile,
+        lesson_file: &mut LessonFile,
         seed: u64,
         terminal: &mut Terminal,
     ) -> Result<Option<LessonResults>, CliError> {
-        let variants = lesson_file.model.variants();
-
-        let answer = self.prediction.parse_answers(lesson_file)?;
-        if answer.is_some() || self.prediction.reveal {
-            let comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
+        if self.prediction.answer.is_some() || self.prediction.reveal {
+            let comparison = simulate_all(lesson_file, seed, terminal)?;
+            let answer = self.prediction.parse_answers(lesson_file)?;
             let has_seen_questions = answer.is_some() && !terminal.json;
             if !has_seen_questions {
                 print_questions(lesson_file, &comparison, terminal);
@@ -261,12 +259,15 @@ impl LessonArgs {
             return Ok(Some(LessonResults { comparison, answer }));
         }
 
-        // The questions need only the variant that provides the evidence.
-        let evidence_variant = variants
-            .iter()
-            .filter(|variant| variant.name == lesson_file.lesson.evidence);
-        let evidence = simulate(lesson_file, evidence_variant, seed, terminal)?;
-        print_questions(lesson_file, &evidence, terminal);
+        // The questions need only the variant that provides the evidence, unless the runs decide which ones apply.
+        let variants = lesson_file.model.variants();
+        let mut comparison = if lesson_file.lesson.needs_answer_key() {
+            simulate_all(lesson_file, seed, terminal)?
+        } else {
+            let evidence = lesson_file.model.variant(&lesson_file.lesson.evidence);
+            simulate(lesson_file, evidence.into_iter(), seed, terminal)?
+        };
+        print_questions(lesson_file, &comparison, terminal);
 
         let is_interactive = !terminal.json && std::io::stdin().is_terminal();
         if !is_interactive {
@@ -274,7 +275,9 @@ impl LessonArgs {
         }
 
         let answer = Some(prompt_for_answers(lesson_file, terminal)?);
-        let comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
+        if comparison.runs.len() < variants.len() {
+            comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
+        }
         Ok(Some(LessonResults { comparison, answer }))
     }
 
@@ -285,7 +288,7 @@ impl LessonArgs {
         }
 
         if lesson_file.lesson.questions.is_empty() {
-            let command = reveal_command(name, self.seed.seed);
+            let command = reveal_command(name, &self.prediction.changes, self.seed.seed);
             return terminal.line(&format!("\nNo question remains. To see the measurements:\n  {command}"));
         }
 
@@ -293,12 +296,9 @@ impl LessonArgs {
             Some(student) => format!("--student {student}"),
             None => format!("--seed {}", self.seed.seed),
         };
-        let name = portable_scenario_arg(name);
+        let command = lesson_command(name, &self.prediction.changes);
         let example = lesson_file.lesson.example_answers();
-        terminal.line(&format!(
-            "\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}",
-            command_name()
-        ));
+        terminal.line(&format!("\nAnswer with:\n  {command} {seed_option} --answer {example}"));
     }
 
     /// Returns the path of the submission file, if `--student` was given. Returns an error if the file exists.
@@ -313,7 +313,7 @@ impl LessonArgs {
             .join(submission_file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
-            let command = reveal_command(name, student_seed(student, &lesson_file.name));
+            let command = reveal_command(name, &[], student_seed(student, &lesson_file.name));
             return Err(CliError::Usage(format!(
                 "{path} already exists and is not overwritten; to see the results, run:\n  {command}"
             )));
@@ -375,7 +375,14 @@ impl LessonArgs {
 
         text += &review.to_text(style);
         if !self.prediction.reveal {
-            text += &format!("\nTo see all measurements:\n  {}\n", reveal_command(name, seed));
+            let command = reveal_command(name, &self.prediction.changes, seed);
+            text += &format!("\nTo see all measurements:\n  {command}\n");
+        }
+
+        if let Some(slider) = lesson_file.sliders.first() {
+            let changes = with_example_change(&self.prediction.changes, slider);
+            text += &format!("\nParameters to change:\n{}", format_sliders(&lesson_file.sliders));
+            text += &format!("For example:\n  {}\n", reveal_command(name, &changes, seed));
         }
 
         if answer.is_some() && !review.grades.is_empty() {
@@ -406,10 +413,18 @@ fn simulate(
     })
 }
 
+/// Returns the command that runs a lesson with `changes`.
+fn lesson_command(name: &str, changes: &[ParameterChange]) -> String {
+    let mut command = format!("{} lesson {}", command_name(), portable_scenario_arg(name));
+    for change in changes {
+        command += &format!(" {change}");
+    }
+    command
+}
+
 /// Returns the command that shows all results of a lesson.
-fn reveal_command(name: &str, seed: u64) -> String {
-    let name = portable_scenario_arg(name);
-    format!("{} lesson {name} --seed {seed} --reveal", command_name())
+fn reveal_command(name: &str, changes: &[ParameterChange], seed: u64) -> String {
+    format!("{} --seed {seed} --reveal", lesson_command(name, changes))
 }
 
 /// Loads the built-in lesson called `name`, or else the lesson file at that path.
@@ -442,9 +457,12 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
 }
 
 /// Renders the slides of a lesson, and lists those that do not apply.
-fn render_slides(lesson_file: &LessonFile, seed: u64, terminal: &mut Terminal) -> Result<String, CliError> {
-    let comparison = simulate(lesson_file, lesson_file.model.variants().iter(), seed, terminal)?;
-    let presentation = lesson_file.present(&comparison)?;
+fn render_slides(
+    lesson_file: &LessonFile,
+    comparison: &VariantComparison,
+    terminal: &mut Terminal,
+) -> Result<String, CliError> {
+    let presentation = lesson_file.present(comparison)?;
     let notices = &presentation.notices;
     if presentation.slides.is_empty() {
         return Err(CliError::input(format!(
@@ -453,27 +471,37 @@ fn render_slides(lesson_file: &LessonFile, seed: u64, terminal: &mut Terminal) -
         )));
     }
 
-    for notice in notices {
-        terminal.print_note(&wrap_text(notice, LINE_WIDTH, 0));
-    }
+    print_notices(notices, terminal);
     Ok(presentation.to_html())
 }
 
-/// For a modified lesson, determines the correct choices by simulation and lists the questions that no longer apply.
-fn update_answer_key(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Terminal) -> Result<(), CliError> {
+fn print_notices(notices: &[String], terminal: &mut Terminal) {
+    for notice in notices {
+        terminal.print_note(&wrap_text(notice, LINE_WIDTH, 0));
+    }
+}
+
+/// Runs all variants. For a modified lesson, also determines the correct choices, and lists the questions that no longer
+/// apply.
+fn simulate_all(
+    lesson_file: &mut LessonFile,
+    seed: u64,
+    terminal: &mut Terminal,
+) -> Result<VariantComparison, CliError> {
+    let comparison = simulate(lesson_file, lesson_file.model.variants().iter(), seed, terminal)?;
     let LessonFile { lesson, model, .. } = lesson_file;
     if !lesson.needs_answer_key() {
-        return Ok(());
+        return Ok(comparison);
     }
 
-    with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, seed))?;
+    with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, &comparison))?;
     if !terminal.json {
         for (number, reason) in &lesson.skipped {
             let text = format!("The file's question {number} is skipped: with these parameters, {reason}.");
             print_text(terminal, &format!("\n{}\n", wrap_text(&text, LINE_WIDTH, 0)));
         }
     }
-    Ok(())
+    Ok(comparison)
 }
 
 /// Prints the evidence and the questions, without the answers.
@@ -483,7 +511,6 @@ fn print_questions(lesson_file: &LessonFile, comparison: &VariantComparison, ter
         return print_text(terminal, &view.to_text());
     }
 
-    let tables: Vec<_> = view.evidence.iter().map(|chart| &chart.table).collect();
     let fields = json!({
         "name": lesson_file.name,
         "title": lesson_file.title,
@@ -491,7 +518,7 @@ fn print_questions(lesson_file: &LessonFile, comparison: &VariantComparison, ter
         "seed": comparison.seed,
         "variants": lesson_file.model.variant_names(),
         "background": lesson_file.lesson.introduction(),
-        "evidence": tables,
+        "evidence": view.evidence,
         "questions": view.questions,
     });
     terminal.line(&to_json_line("lesson", fields));

@@ -6,7 +6,7 @@
 //! with modified parameters, the runs determine which choices are correct.
 
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
-use super::variant_comparison::run_variant;
+use super::variant_comparison::{VariantComparison, VariantRun, run_variant};
 use rayon::prelude::*;
 use schism_lesson_models::model_description::LessonVariant;
 use schism_lesson_models::model_trait::LessonModel;
@@ -145,13 +145,13 @@ fn merged_overrides(simulation: &ChoiceSimulation, criterion: &SuccessCriterion)
     overrides
 }
 
-/// The measurements of a choice under one set of parameter overrides.
+/// The measurements of a variant under one set of parameters.
 struct ChoiceRun {
-    overrides: toml::Table,
+    parameters: toml::Table,
     measured: Vec<Measurement>,
 }
 
-/// Runs a variant at most once for each set of parameter overrides.
+/// Runs a variant at most once for each set of parameters.
 struct RunCache<'a> {
     model: &'a dyn LessonModel,
     variant: &'static LessonVariant,
@@ -161,19 +161,20 @@ struct RunCache<'a> {
 
 impl RunCache<'_> {
     /// Returns the value that is measured for `claim` under `overrides`.
-    fn measure(&mut self, overrides: toml::Table, claim: &str) -> Result<Option<f64>, RunError> {
-        if let Some(cached) = self.runs.iter().find(|run| run.overrides == overrides) {
+    fn measure(&mut self, overrides: &toml::Table, claim: &str) -> Result<Option<f64>, RunError> {
+        let model = self
+            .model
+            .with_parameters(overrides)
+            .expect("choices are validated when the file is parsed");
+        let parameters = model.parameters();
+        if let Some(cached) = self.runs.iter().find(|run| run.parameters == parameters) {
             return Ok(measured_value(&cached.measured, claim));
         }
 
-        let model = self
-            .model
-            .with_parameters(&overrides)
-            .expect("choices are validated when the file is parsed");
         let run = run_variant(&*model, model.setup(self.variant, self.seed))?;
         let measured = run.results.measured;
         let value = measured_value(&measured, claim);
-        self.runs.push(ChoiceRun { overrides, measured });
+        self.runs.push(ChoiceRun { parameters, measured });
         Ok(value)
     }
 }
@@ -192,6 +193,17 @@ pub fn simulate_choice(
     choice: &AnswerChoice,
     seed: u64,
 ) -> Result<Option<Vec<CriterionResult>>, RunError> {
+    simulate_reusing(model, question, choice, seed, &[])
+}
+
+/// Like [`simulate_choice`], but does not repeat the `finished` runs of `model` with `seed`.
+fn simulate_reusing(
+    model: &dyn LessonModel,
+    question: &Question,
+    choice: &AnswerChoice,
+    seed: u64,
+    finished: &[VariantRun],
+) -> Result<Option<Vec<CriterionResult>>, RunError> {
     let Some(simulation) = &choice.simulation else {
         return Ok(None);
     };
@@ -199,16 +211,21 @@ pub fn simulate_choice(
         .variant(&simulation.variant)
         .expect("choices are validated when the file is parsed");
 
+    let reusable = finished.iter().filter(|run| run.setup.variant == variant.name);
+    let runs = reusable.map(|run| ChoiceRun {
+        parameters: model.parameters(),
+        measured: run.results.measured.clone(),
+    });
     let mut cache = RunCache {
         model,
         variant,
         seed,
-        runs: Vec::new(),
+        runs: runs.collect(),
     };
     let mut results = Vec::new();
     for criterion in &question.criteria {
         let overrides = merged_overrides(simulation, criterion);
-        let measured = cache.measure(overrides, &criterion.claim)?;
+        let measured = cache.measure(&overrides, &criterion.claim)?;
         let met = measured.is_some_and(|measured| criterion.is_met(measured));
         results.push(CriterionResult {
             claim: criterion.claim.clone(),
@@ -223,7 +240,8 @@ pub fn simulate_choice(
 }
 
 /// Marks each choice as correct or wrong according to its simulation, and records the measurements. An explanation
-/// that was written for the opposite result is removed. Several choices may be correct.
+/// that was written for the opposite result is removed. Several choices may be correct. The runs of
+/// `comparison`, which must be those of `model`, are not repeated.
 ///
 /// Returns `true` if the simulated choices include both a correct and a wrong one.
 ///
@@ -232,8 +250,12 @@ pub fn simulate_choice(
 ///
 /// # Panics
 /// Panics if a choice has not been validated or the lesson's code panics.
-pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
-    let simulate = |choice| simulate_choice(model, question, choice, seed);
+pub fn mark_correct_choices(
+    model: &dyn LessonModel,
+    question: &mut Question,
+    comparison: &VariantComparison,
+) -> Result<bool, RunError> {
+    let simulate = |choice| simulate_reusing(model, question, choice, comparison.seed, &comparison.runs);
     let outcomes: Vec<_> = question.choices.par_iter().map(simulate).collect();
 
     let predictions = model.predict();

@@ -4,7 +4,9 @@
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
 use super::lesson_values::{LessonValues, ValueDefinitions};
+use super::slider::{Slider, parse_sliders};
 use schism_lesson_models::model_trait::LessonModel;
+use schism_lesson_models::parameter_bounds::{RejectedParameter, check_bounds};
 use schism_lesson_models::predictions::{DecidingClaim, claim_names, is_predicted};
 use schism_lesson_models::validation_error::ValidationError;
 use schism_scenario::name_suggestions::allowed_names_help;
@@ -35,6 +37,12 @@ fn parse_builtin(builtin: &BuiltinLesson) -> LessonFile {
     LessonFile::parse(&format!("lessons/{}.toml", builtin.name), builtin.text).expect("built-in lessons are valid")
 }
 
+/// Returns the model of a built-in lesson, with the parameters in its file.
+fn parse_default_model(builtin: &BuiltinLesson) -> Result<Arc<dyn LessonModel>, ScenarioError> {
+    let document = TomlDocument::new(builtin.name, builtin.text);
+    builtin.parse_model(document, &document.parse()?.get_ref()["parameters"])
+}
+
 /// Returns whether a TOML text is a lesson file rather than a scenario.
 pub(crate) fn is_lesson_file(text: &str) -> bool {
     // The parser reports oversized input.
@@ -51,6 +59,8 @@ pub struct LessonFile {
     pub title: String,
     /// The lesson's model, with the file's parameters.
     pub model: Arc<dyn LessonModel>,
+    /// The parameters that a reader is invited to change.
+    pub sliders: Vec<Slider>,
     /// The built-in model with perturbed parameters, under which at least one of the original predictions fails.
     pub perturbed: Arc<dyn LessonModel>,
     /// The claim on which the naive variants score worse than the others.
@@ -96,6 +106,8 @@ struct RawLessonFile {
     // These are parsed separately, and declared here so that error messages list them.
     #[serde(rename = "parameters")]
     _parameters: serde::de::IgnoredAny,
+    #[serde(default, rename = "sliders")]
+    _sliders: serde::de::IgnoredAny,
     #[serde(default, rename = "claims")]
     _claims: serde::de::IgnoredAny,
     #[serde(default, rename = "derived")]
@@ -108,7 +120,25 @@ impl LessonFile {
     /// # Errors
     /// Returns an error if the text is not valid TOML, has an unsupported version, or does not describe a valid lesson.
     pub fn parse(file: &str, text: &str) -> Result<LessonFile, ScenarioError> {
-        let text = &normalize_line_endings(text);
+        LessonFile::from_source(file, &normalize_line_endings(text), None)
+    }
+
+    /// Returns the lesson as if `changes` had been written into its file's `[parameters]`. Its choices are not shuffled.
+    ///
+    /// # Errors
+    /// Returns an error if a parameter is unknown, has the wrong type or is out of range.
+    pub fn with_parameters(&self, changes: &toml::Table) -> Result<LessonFile, ValidationError> {
+        let model = self.model.with_parameters(changes)?;
+        LessonFile::from_source(&self.file_name, &self.source, Some(model))
+            .map_err(|error| ValidationError::new(error.to_string(), error.help.unwrap_or_default()))
+    }
+
+    /// Builds the lesson that `text` describes. `changed_model` takes the place of its `[parameters]`.
+    fn from_source(
+        file: &str,
+        text: &str,
+        changed_model: Option<Arc<dyn LessonModel>>,
+    ) -> Result<LessonFile, ScenarioError> {
         let document = TomlDocument::new(file, text);
         let root = document.parse()?;
         let fields = root.get_ref();
@@ -121,16 +151,24 @@ impl LessonFile {
             return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
         };
 
-        let model = builtin.parse_model(document, &fields["parameters"])?;
+        let model = match changed_model {
+            Some(model) => model,
+            None => builtin.parse_model(document, &fields["parameters"])?,
+        };
 
         // A user who changes a parameter does not have to adapt the rest of the file, so that part only needs to be
         // valid for the default parameters.
-        let is_edited = *text != normalize_line_endings(builtin.text);
-        let default_model = if is_edited {
-            parse_builtin(builtin).model
-        } else {
-            model.clone()
-        };
+        let default_model = parse_default_model(builtin)?;
+        let defaults = default_model.parameters();
+        let is_edited = model.parameters() != defaults || text != normalize_line_endings(builtin.text);
+
+        check_bounds(&*model, &defaults).map_err(|RejectedParameter { name, error }| {
+            let table = &fields["parameters"];
+            let span = table.get_ref().get(name.as_str()).unwrap_or(table).span();
+            document.error(span, error.problem, error.help)
+        })?;
+        let sliders = parse_sliders(document, fields, &model.parameters(), &defaults)?;
+
         let perturbed = default_model
             .with_parameters(&raw.perturbed)
             .map_err(error_in("perturbed"))?;
@@ -170,12 +208,13 @@ impl LessonFile {
             name: raw.name,
             title: title.text,
             model,
+            sliders,
             perturbed,
             decides: raw.decides,
             lesson,
             values,
             file_name: file.to_owned(),
-            source: text.clone(),
+            source: text.to_owned(),
         })
     }
 }

@@ -5,16 +5,19 @@
 //! [`LessonFile::explain`](super::LessonFile::explain) has the measurements.
 
 use super::choice_simulation;
+use super::lesson_registry::{find_builtin_lesson, lesson_names};
 use super::network_layout::NetworkLayout;
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use super::slide_text::{LessonSlide, fill_slide};
+use super::variant_comparison::VariantComparison;
 use schism_lesson_models::model_trait::LessonModel;
 use schism_lesson_models::predictions::{CheckedClaim, Prediction, unknown_claim_error};
 use schism_lesson_models::text_template::TextValues;
 use schism_lesson_models::validation_error::ValidationError;
 use schism_run::RunError;
+use schism_scenario::name_suggestions::allowed_names_help;
 use schism_trace::rng;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The text and questions of a lesson.
@@ -30,6 +33,9 @@ pub struct LessonText {
     pub evidence: String,
     /// The takeaway, which is shown at the end.
     pub takeaway: String,
+    /// The lessons that are suggested after the takeaway.
+    #[serde(default)]
+    pub see_also: Vec<RelatedLesson>,
     /// The title of the picture of each variant that the slides show.
     #[serde(default)]
     pub runs: BTreeMap<String, String>,
@@ -47,6 +53,17 @@ pub struct LessonText {
     /// Whether the file differs from the built-in lesson, whose answer key is tested.
     #[serde(skip)]
     pub(super) is_edited: bool,
+}
+
+/// A link from one lesson to another.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(deny_unknown_fields)]
+pub struct RelatedLesson {
+    /// The name of a built-in lesson.
+    pub lesson: String,
+    /// What it is about, in a few words.
+    pub topic: String,
 }
 
 /// The reason why a question of an edited lesson is not asked.
@@ -73,13 +90,20 @@ impl LessonText {
     /// Checks that every question is well-formed and has an answer.
     ///
     /// # Errors
-    /// Returns an error if a question is invalid, or if the lesson names an unknown variant.
+    /// Returns an error if a question is invalid, or if the lesson names an unknown variant or lesson.
     pub(crate) fn validate(&self, model: &dyn LessonModel) -> Result<(), ValidationError> {
         let in_layout = self.network.iter().flat_map(NetworkLayout::named_variants);
         for variant in self.runs.keys().chain([&self.evidence]).chain(in_layout) {
             if model.variant(variant).is_none() {
                 let help = format!("allowed: {}", model.variant_names().join(", "));
                 return Err(ValidationError::new(format!("unknown variant `{variant}`"), help));
+            }
+        }
+
+        for RelatedLesson { lesson, .. } in &self.see_also {
+            if find_builtin_lesson(lesson).is_none() {
+                let help = allowed_names_help(lesson, lesson_names());
+                return Err(ValidationError::new(format!("unknown lesson `{lesson}`"), help));
             }
         }
 
@@ -187,16 +211,20 @@ impl LessonText {
         self.is_edited
     }
 
-    /// Determines the correct choices of a modified lesson by running them.
+    /// Determines the correct choices of a modified lesson by running them, unless `comparison` has their runs.
     ///
     /// A question is skipped if all of its choices are correct or all are wrong.
     ///
     /// # Errors
     /// Returns an error if a simulation cannot be run; see [`schism_run::run`].
-    pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
+    pub fn compute_answer_key(
+        &mut self,
+        model: &dyn LessonModel,
+        comparison: &VariantComparison,
+    ) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
-            let is_answerable =
-                question.criteria.is_empty() || choice_simulation::mark_correct_choices(model, &mut question, seed)?;
+            let is_answerable = question.criteria.is_empty()
+                || choice_simulation::mark_correct_choices(model, &mut question, comparison)?;
 
             if is_answerable {
                 self.questions.push(question);

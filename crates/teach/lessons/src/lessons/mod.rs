@@ -3,6 +3,7 @@
 //!
 //! * [`lesson_registry`]: the list of lessons.
 //! * [`lesson_file`]: the TOML format.
+//! * [`slider`]: the parameters that a reader is invited to change.
 //! * [`lesson_text`]: the text and questions for a class.
 //! * [`lesson_values`]: the values of the placeholders in that text.
 //! * [`slide_text`], [`lesson_slides`]: the slides in a lesson file, and their presentation on the lesson's runs.
@@ -26,6 +27,7 @@ pub mod network_run;
 pub mod network_slides;
 pub mod question;
 pub mod slide_text;
+pub mod slider;
 pub mod variant_comparison;
 
 pub use lesson_file::{LessonFile, builtin_lessons, find_lesson};

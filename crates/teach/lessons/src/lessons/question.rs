@@ -110,13 +110,39 @@ pub struct GradedAnswer {
     pub is_correct: bool,
     /// Whether the answer is a number that differs from the solution, but is within the question's tolerance.
     pub is_approximate: bool,
-    /// The correct answer: a letter (possibly several, for a modified lesson) or the measured value.
+    /// The correct answer: a letter (possibly several, for a modified lesson) or a quantity. A measurement that
+    /// differs from its prediction is marked as a sample, as in `about 75 % (this run: 71.6 %)`.
     pub solution: String,
+    /// The measurement that answers the question, if it has one.
+    pub measured: Option<f64>,
     /// The explanation that is shown to the student.
     pub explanation: String,
     /// The text of the selected choice, whose letter depends on the seed.
     #[serde(skip)]
     pub chosen: Option<String>,
+}
+
+/// The answers to a question that are graded as correct. The page grades with these, without the engine.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub(crate) enum AcceptedAnswers {
+    /// One of these choices.
+    Letters { letters: Vec<String> },
+    /// A number within these inclusive bounds.
+    Range { min: f64, max: f64 },
+    /// No answer, because the run has not measured the quantity.
+    Nothing,
+}
+
+impl AcceptedAnswers {
+    fn contains(&self, answer: &str) -> bool {
+        match self {
+            AcceptedAnswers::Letters { letters } => letters.iter().any(|letter| letter == answer),
+            AcceptedAnswers::Range { min, max } => answer.parse().is_ok_and(|number| (*min..=*max).contains(&number)),
+            AcceptedAnswers::Nothing => false,
+        }
+    }
 }
 
 /// Shuffles a question's choices deterministically for `seed`, so that every letter is equally likely to be correct.
@@ -235,58 +261,83 @@ impl Question {
         Ok(number)
     }
 
-    pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
+    /// Returns the correct answers. A number must be within the question's tolerance of the measurement, or between the
+    /// measurement and a prediction that holds.
+    pub(crate) fn accepted_answers(&self, claims: &[CheckedClaim]) -> AcceptedAnswers {
         let claim = self.find_claim(claims);
-        match self.as_numeric() {
-            Some((_, _, tolerance)) => self.grade_number(answer, claim, tolerance),
-            None => self.grade_choice(answer, claim),
+        let measured = claim.and_then(|claim| claim.measured);
+        match (self.as_numeric(), measured) {
+            (Some((_, _, tolerance)), Some(measured)) => {
+                // A student who computes the expected value must not lose the point to an unusual sample.
+                let expected = claim.and_then(expected_value).unwrap_or(measured);
+                AcceptedAnswers::Range {
+                    min: (measured - tolerance).min(expected),
+                    max: (measured + tolerance).max(expected),
+                }
+            }
+            (Some(_), None) => AcceptedAnswers::Nothing,
+            (None, _) => AcceptedAnswers::Letters {
+                letters: self.correct_letters(measured),
+            },
         }
     }
 
-    /// Grades a letter. A choice with a value is correct if that value was measured for `claim`.
-    fn grade_choice(&self, answer: &str, claim: Option<&CheckedClaim>) -> GradedAnswer {
-        let measured = claim.and_then(|claim| claim.measured);
+    /// Returns the letters of the correct choices. A choice with a value is correct if that value was measured.
+    fn correct_letters(&self, measured: Option<f64>) -> Vec<String> {
         let is_solution = |choice: &AnswerChoice| match choice.value {
             Some(value) => measured == Some(value),
             None => choice.correct,
         };
-
-        let lettered_choices = || ('A'..).map(String::from).zip(&self.choices);
-        let chosen = lettered_choices()
-            .find(|(letter, _)| letter == answer)
-            .map(|(_, choice)| choice);
-        let correct_letters: Vec<String> = lettered_choices()
+        let lettered_choices = ('A'..).map(String::from).zip(&self.choices);
+        lettered_choices
             .filter(|(_, choice)| is_solution(choice))
             .map(|(letter, _)| letter)
-            .collect();
+            .collect()
+    }
+
+    pub(crate) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
+        let claim = self.find_claim(claims);
+        let is_correct = self.accepted_answers(claims).contains(answer);
+        match self.as_numeric() {
+            Some(_) => self.grade_number(answer, claim, is_correct),
+            None => self.grade_choice(answer, claim, is_correct),
+        }
+    }
+
+    fn grade_choice(&self, answer: &str, claim: Option<&CheckedClaim>, is_correct: bool) -> GradedAnswer {
+        let measured = claim.and_then(|claim| claim.measured);
+        let chosen = ('A'..)
+            .map(String::from)
+            .zip(&self.choices)
+            .find(|(letter, _)| letter == answer)
+            .map(|(_, choice)| choice);
 
         GradedAnswer {
             answer: answer.to_string(),
-            is_correct: chosen.is_some_and(is_solution),
+            is_correct,
             is_approximate: false,
-            solution: correct_letters.join(" or "),
+            solution: self.correct_letters(measured).join(" or "),
+            measured,
             explanation: chosen.map_or(String::new(), |choice| choice.explanation.clone()),
             chosen: chosen.map(|choice| choice.text.clone()),
         }
     }
 
-    /// Grades a number, which must be within `tolerance` of the measurement of `claim`.
-    fn grade_number(&self, answer: &str, claim: Option<&CheckedClaim>, tolerance: f64) -> GradedAnswer {
+    fn grade_number(&self, answer: &str, claim: Option<&CheckedClaim>, is_correct: bool) -> GradedAnswer {
         let measured = claim.and_then(|claim| claim.measured);
-        let number = answer.parse::<f64>().ok();
-        let is_correct = match (measured, number) {
-            (Some(measured), Some(number)) => (measured - number).abs() <= tolerance,
-            _ => false,
+        let expected = claim.and_then(expected_value);
+        let unit = claim.map_or("", |claim| claim.unit.as_str());
+        let format_value = |value: f64| format!("{} {unit}", round_to_tenth(value)).trim_end().to_owned();
+
+        let solution = match (measured.map(format_value), expected.map(format_value)) {
+            (None, _) => "not measured".into(),
+            (Some(measured), None) => format!("{measured} in this run"),
+            (Some(measured), Some(expected)) if measured == expected => measured,
+            (Some(measured), Some(expected)) => format!("about {expected} (this run: {measured})"),
         };
 
-        let unit = claim.map_or("", |claim| claim.unit.as_str());
-        let format_value = |value: f64| {
-            let rounded = format!("{value:.1}");
-            let digits = rounded.strip_suffix(".0").unwrap_or(&rounded);
-            format!("{digits} {unit}").trim_end().to_string()
-        };
-        let solution = measured.map_or("not measured".into(), format_value);
-        let is_approximate = is_correct && number.is_some_and(|number| format_value(number) != solution);
+        let given = answer.parse().ok().map(round_to_tenth);
+        let is_approximate = is_correct && given != measured.map(round_to_tenth) && given != expected;
 
         let explanation = self.explanation.clone().unwrap_or_default();
         GradedAnswer {
@@ -294,10 +345,20 @@ impl Question {
             is_correct,
             is_approximate,
             solution,
+            measured,
             explanation,
             chosen: None,
         }
     }
+}
+
+/// Returns the prediction of `claim` as it is shown, unless the run contradicts it.
+fn expected_value(claim: &CheckedClaim) -> Option<f64> {
+    claim.holds.then(|| round_to_tenth(claim.predicted))
+}
+
+fn round_to_tenth(value: f64) -> f64 {
+    (value * 10.0).round() / 10.0
 }
 
 /// Parses a choice letter of either case, and returns its zero-based index. `choices` is the number of choices.

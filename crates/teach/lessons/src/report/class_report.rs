@@ -5,7 +5,7 @@ use crate::lessons::LessonFile;
 use crate::lessons::question::{GradedAnswer, Question};
 use schism_report::html_page::{THEME_CSS, csp_hash_source, escape_html};
 
-const CSS: [&str; 3] = [THEME_CSS, include_str!("lesson_report.css"), include_str!("class.css")];
+const CSS: [&str; 2] = [THEME_CSS, include_str!("class.css")];
 
 /// The number of bins in a histogram.
 const HISTOGRAM_BINS: usize = 10;
@@ -127,14 +127,8 @@ fn bar(count: usize, total: usize, class: &str) -> String {
 /// Writes a histogram of the numeric predictions, with the range measured in the students' runs.
 fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut String) {
     let unit = question.unit();
-    let predicted: Vec<f64> = grades
-        .iter()
-        .filter_map(|grade| leading_number(&grade.answer))
-        .collect();
-    let measured: Vec<f64> = grades
-        .iter()
-        .filter_map(|grade| leading_number(&grade.solution))
-        .collect();
+    let predicted: Vec<f64> = grades.iter().filter_map(|grade| grade.answer.parse().ok()).collect();
+    let measured: Vec<f64> = grades.iter().filter_map(|grade| grade.measured).collect();
 
     let largest = predicted.iter().chain(&measured).copied().fold(0.0, f64::max);
     let scale_end = if unit == "%" { 100.0 } else { round_up_scale(largest) };
@@ -158,11 +152,6 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
     write_histogram_bars(&predicted, scale_end, html);
     write_histogram_axis(scale_end, html);
     html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
-}
-
-/// Parses the number in a quantity such as `0.4 %`.
-fn leading_number(quantity: &str) -> Option<f64> {
-    quantity.split(' ').next()?.parse().ok()
 }
 
 fn write_measured_band(left_x: f64, right_x: f64, html: &mut String) {

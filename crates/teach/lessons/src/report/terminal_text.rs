@@ -1,42 +1,16 @@
 //! Formats claims, tables and choices as 80-column text.
 
+use crate::lessons::LessonFile;
 use crate::lessons::question::GradedAnswer;
-use crate::lessons::{LessonFile, VariantComparison};
 use schism_lesson_models::evidence_tables::EvidenceTable;
 use schism_lesson_models::network_diagram::{DiagramSite, NetworkDiagram};
 use schism_lesson_models::predictions::{CheckedClaim, format_quantity};
+use schism_lesson_models::text_template::format_rounded;
 use schism_report::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_report::text_table::{Column, format_rows};
 
 /// The width of the claim names, in columns.
 const LABEL_WIDTH: usize = 34;
-
-/// Formats the full results of a lesson: the claims, their assumptions and derivations, and the evidence of every
-/// variant.
-pub(crate) fn format_details(file: &LessonFile, comparison: &VariantComparison) -> String {
-    let title = format!("{}, seed {}: {}", file.name, comparison.seed, file.title);
-    let mut text = vec![
-        wrap_text(&title, LINE_WIDTH, 2),
-        format_claims(file, &comparison.claims, TerminalStyle::PLAIN),
-        String::new(),
-        format_assumptions(file),
-    ];
-
-    text.push(String::new());
-    for claim in &comparison.claims {
-        let name = claim.statement.as_ref().unwrap_or(&claim.name);
-        let rationale = format!("{}, {name}: {}", claim.variant, claim.rationale);
-        text.push(wrap_text(&rationale, LINE_WIDTH, 2));
-    }
-
-    for run in &comparison.runs {
-        text.push(format!("\n{}, digest {}", run.setup.variant, run.digest));
-        text.extend(run.results.evidence.iter().map(format_table));
-    }
-
-    text.push(format!("\nseed {}, digest {}\n", comparison.seed, comparison.digest()));
-    TerminalStyle::PLAIN.replace_unsupported_chars(&text.join("\n"))
-}
 
 /// Formats the assumptions behind a lesson's predictions, and lists the parts of the system that are only modelled.
 pub(crate) fn format_assumptions(file: &LessonFile) -> String {
@@ -76,7 +50,35 @@ pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: Terminal
         Highlight::Bad
     };
     text.push(style.paint(tone, &format!("{holding} of {} claims hold", claims.len())));
+
+    let failed = claims.iter().filter(|claim| !claim.holds);
+    text.extend(failed.map(|claim| wrap_with_prefix("  * ", &describe_failure(claim), 4)));
     text.join("\n")
+}
+
+/// Explains why a claim does not hold. The table rounds its values, which can hide the difference.
+fn describe_failure(claim: &CheckedClaim) -> String {
+    let quantity = |value: f64| {
+        format!("{} {}", format_rounded(value, 3), claim.unit)
+            .trim_end()
+            .to_owned()
+    };
+    let finding = match claim.measured.filter(|measured| !measured.is_nan()) {
+        None => "the run has no measurement".to_owned(),
+        Some(_) if claim.statement.is_some() => "the run has the opposite result".to_owned(),
+        Some(measured) => format!(
+            "measured {} instead of {}, which is beyond the tolerance of {}",
+            quantity(measured),
+            quantity(claim.predicted),
+            quantity(claim.tolerance)
+        ),
+    };
+
+    let name = claim.statement.as_ref().unwrap_or(&claim.name);
+    format!(
+        "{}, {name}: {finding}. Basis of the prediction: {}.",
+        claim.variant, claim.rationale
+    )
 }
 
 /// Formats the table row of a claim. A claim with a statement is true or false, where 0 means false, and has no
@@ -250,6 +252,26 @@ mod tests {
             line.split_whitespace().collect::<Vec<_>>(),
             ["split-brain", "no", "yes", "NO"],
             "{line}"
+        );
+    }
+
+    #[test]
+    fn failed_claim_states_the_difference_and_its_basis() {
+        let claim = CheckedClaim {
+            name: "wait".into(),
+            statement: None,
+            variant: "naive".into(),
+            predicted: 0.08,
+            measured: Some(0.13),
+            unit: "s".into(),
+            tolerance: 0.02,
+            holds: false,
+            rationale: "backlog / rate".into(),
+        };
+        assert_eq!(
+            describe_failure(&claim),
+            "naive, wait: measured 0.13 s instead of 0.08 s, which is beyond the tolerance of 0.02 s. \
+             Basis of the prediction: backlog / rate."
         );
     }
 

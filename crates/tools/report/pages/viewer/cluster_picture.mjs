@@ -34,8 +34,9 @@ const RECENT_WRITES = 2;
  */
 export function frameAt(run, t, options) {
   const { flightMs, fadeMs, receiptMs } = animationTimingAt(options.speed);
-  const scene = sceneAt(run, t, showsWholeLogs(run) ? RECENT_COMMIT_MS : receiptMs);
   const { since = t, focus = [] } = options;
+  // Like the messages, the responses since the start of a slide stay in the picture.
+  const scene = sceneAt(run, t, showsWholeLogs(run) ? RECENT_COMMIT_MS : Math.max(receiptMs, t - since));
   const layers = options.layers ?? ALL_LAYERS;
   if (options.hidesRequests) scene.tickets = [];
 

@@ -387,8 +387,10 @@ function operationsAt(run, t, receiptMs) {
  * @param {Operation} operation
  * @returns {TonedText}
  */
-function describeResponse({ splitBrains }, t, operation) {
-  const { result, by } = operation;
+function describeResponse({ splitBrains, hasKeyNames }, t, operation) {
+  const { op, result, by } = operation;
+  // A scenario names its keys if a reader should follow their values.
+  if (op === "get" && hasKeyNames) return { text: formatObservation(operation), tone: "" };
   // A read or a failed comparison wrote nothing.
   if (result !== "done" && result !== "swapped") return { text: "reply", tone: "" };
 

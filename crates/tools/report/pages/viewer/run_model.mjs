@@ -121,7 +121,7 @@ function createNamers({ names = { clients: [], keys: [] } }) {
   const clientName = (client) => names.clients[client] ?? `client ${client}`;
   /** @param {number} key */
   const keyName = (key) => names.keys[key] ?? `k${key}`;
-  return { clientName, seat: keyName };
+  return { clientName, seat: keyName, hasKeyNames: names.keys.length > 0 };
 }
 
 /**

@@ -31,6 +31,8 @@ const FORMS: &[&str] = &[
     "deleted(NODE)",
     "votes(NODE)",
     "reachable(NODE)",
+    "requests(CUSTOMER)",
+    "response(CUSTOMER)",
     "purchase(CUSTOMER)",
     "copies(CUSTOMER)",
     "receipts(SEAT)",
@@ -58,6 +60,8 @@ pub(crate) enum Fact {
     Deleted { node: usize },
     Votes { node: usize },
     Reachable { node: usize },
+    Requests { client: u32 },
+    Response { client: u32 },
     Purchase { client: u32 },
     Copies { client: u32 },
     Receipts { seat: Key },
@@ -94,6 +98,8 @@ impl Fact {
             ("deleted", _) => Fact::Deleted { node: node()? },
             ("votes", _) => Fact::Votes { node: node()? },
             ("reachable", _) => Fact::Reachable { node: node()? },
+            ("requests", _) => Fact::Requests { client: client()? },
+            ("response", _) => Fact::Response { client: client()? },
             ("purchase", _) => Fact::Purchase { client: client()? },
             ("copies", _) => Fact::Copies { client: client()? },
             ("receipts", _) => Fact::Receipts { seat: seat()? },
@@ -133,6 +139,8 @@ impl Fact {
             Fact::Deleted { node } => state.deleted_entries[node].to_string(),
             Fact::Votes { node } => count_votes(state, node).to_string(),
             Fact::Reachable { node } => count_reachable(run, state, node).to_string(),
+            Fact::Requests { client } => count_requests(run, state, client).to_string(),
+            Fact::Response { client } => response_status(run, state, client).into(),
             Fact::Purchase { client } => purchase_status(run, state, client).into(),
             Fact::Copies { client } => count_copies(run, state, client).to_string(),
             Fact::Receipts { seat } => count_receipts(run, state, seat).to_string(),
@@ -197,6 +205,20 @@ fn latest_purchase<'a>(run: &'a CompletedRun, state: &RunState, client: u32) -> 
     started_operations(run, state)
         .filter(|purchase| purchase.client == client)
         .max_by_key(|purchase| purchase.start)
+}
+
+fn count_requests(run: &CompletedRun, state: &RunState, client: u32) -> usize {
+    started_operations(run, state)
+        .filter(|operation| operation.client == client)
+        .count()
+}
+
+/// Like [`purchase_status`], for a request of any kind.
+fn response_status(run: &CompletedRun, state: &RunState, client: u32) -> &'static str {
+    match purchase_status(run, state, client) {
+        "receipt" | "taken" => "received",
+        status => status,
+    }
 }
 
 fn purchase_status(run: &CompletedRun, state: &RunState, client: u32) -> &'static str {

@@ -30,6 +30,7 @@ export interface Run {
   name(host: number): string;
   clientName(client: number): string;
   seat(key: number): string;
+  hasKeyNames: boolean;
   buyerOf(value: number | null): string | number | null;
 
   events: Events;
