@@ -47,9 +47,12 @@ fn retransmissions_back_off_until_the_partition_has_healed() {
     assert_eq!(
         describe_stage(request.unwrap(), ""),
         [
-            "client > server-partitioned: Lost, request, 1000",
-            "client > server-partitioned: Lost, request, 2000",
-            "client > server-partitioned: Lost, request, 4000",
+            "client > server-partitioned: Lost, request, 0",
+            "client > client: Lost, no answer, 1000",
+            "client > server-partitioned: Lost, request, 0",
+            "client > client: Lost, no answer, 2000",
+            "client > server-partitioned: Lost, request, 0",
+            "client > client: Lost, no answer, 4000",
             "client > server-partitioned: Distance, request, 20",
             "server-partitioned > client: Distance, response, 20",
         ]

@@ -93,7 +93,7 @@ impl Sim {
 
 /// Keeps one packet in the queue, as an upload does for each packet of its window.
 async fn send_other_traffic(host: Host, link: Rc<FifoQueue>) {
-    let _slot = request_tracing::hold_slot(&host, host.name(), "other packets");
+    let _slot = request_tracing::hold_slot(&host, host.name(), "other users");
     loop {
         link.work(&host, PACKET_TIME).await;
     }

@@ -115,7 +115,7 @@ impl Sim {
 
 /// Stands for another user, who sends a request as soon as the previous one is answered.
 async fn send_other_requests(host: Host, worker: Rc<Mutex<()>>, work: Duration) {
-    let _slot = request_tracing::hold_slot(&host, host.name(), "other requests");
+    let _slot = request_tracing::hold_slot(&host, host.name(), "other users");
     loop {
         let _worker = worker.lock().await;
         host.sleep(work).await;

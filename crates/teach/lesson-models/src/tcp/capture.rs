@@ -112,11 +112,7 @@ impl PacketCapture {
                 writer.write_message(lost);
             }
             writer.write_message(&hops[index]);
-
-            // The span of a lost segment includes the wait for its timeout.
-            if hops[index].has_arrived() {
-                writer.write_wait(&hops[index], next);
-            }
+            writer.write_wait(&hops[index], next);
         }
 
         // The next call replaces only what follows.
@@ -211,8 +207,16 @@ impl<L: Fn(&Hop) -> &'static str> SpanWriter<'_, L> {
         self.context.annotate_on(route, hop.sent_at, kind, (self.label)(hop));
     }
 
-    /// Adds the wait between the arrival of `hop` and the `next` one on the path. It is empty if that is sent at once.
+    /// Adds the wait between `hop` and the `next` one on the path. It is empty if that is sent at once.
     fn write_wait(&self, hop: &Hop, next: Option<&Hop>) {
+        // The sender's timer runs from the departure, so the wait takes the place of a lost segment's travel.
+        if !hop.has_arrived() {
+            let route = Route::At(self.place(hop.from));
+            self.context
+                .begin_span_on(route, hop.sent_at, SpanKind::Lost, "no answer");
+            return;
+        }
+
         let (kind, label) = if next.is_some_and(Hop::is_forwarded) {
             (SpanKind::Queueing, "queued")
         } else {

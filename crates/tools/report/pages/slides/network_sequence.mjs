@@ -126,9 +126,15 @@ const rowsOf = cachedBySlide((slide) =>
     const involved = new Set(rows.flatMap(({ parts }) => parts));
     const faultRows = faults.flatMap((fault) => rowsOfFault(fault, slide));
     const relevant = faultRows.filter(({ parts }) => parts.every((part) => involved.has(part)));
-    return withoutRepeatedLabels([...relevant, ...rows].sort((a, b) => a.from - b.from));
+    return withoutRepeatedLabels([...relevant, ...rows].sort((a, b) => sortTime(a) - sortTime(b)));
   }),
 );
+
+/**
+ * A wait follows whatever happens during it, because the clock shows its end.
+ * @param {Row} row
+ */
+const sortTime = ({ kind, from, until }) => (kind === "note" ? until : from);
 
 /**
  * Removes the label of each message that repeats the one before it.
