@@ -1,4 +1,4 @@
-//! The errors, log events and counters of TCP connections.
+//! The errors and log events of TCP connections.
 
 use super::segment::Segment;
 use super::state_machine::State;
@@ -48,13 +48,4 @@ pub(crate) struct TcpLogEntry {
     /// The connection's ID.
     pub id: SocketId,
     pub event: TcpEvent,
-}
-
-/// A stack's drop counters.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DropCounters {
-    /// The number of SYNs dropped because the SYN queue was full.
-    pub syn_queue_full: u64,
-    /// The number of SYNs and final handshake ACKs dropped because the accept queue was full.
-    pub accept_queue_full: u64,
 }

@@ -4,7 +4,7 @@
 //!
 //! The stack is sans-I/O: it takes the time and incoming packets, and returns outgoing packets.
 
-use super::events::{DropCounters, SocketId, TcpError, TcpEvent, TcpLogEntry};
+use super::events::{SocketId, TcpError, TcpEvent, TcpLogEntry};
 use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
 use super::state_machine::{State, TcpStateMachine};
@@ -91,7 +91,6 @@ pub(crate) struct TcpStack {
     timers: BTreeSet<(TrueTime, SocketId)>,
     outgoing: Vec<(Ipv4Addr, Vec<u8>)>,
     changed: BTreeSet<SocketId>,
-    counters: DropCounters,
     log: Vec<TcpLogEntry>,
 }
 
@@ -112,14 +111,8 @@ impl TcpStack {
             timers: BTreeSet::new(),
             outgoing: Vec::new(),
             changed: BTreeSet::new(),
-            counters: DropCounters::default(),
             log: Vec::new(),
         }
-    }
-
-    /// Returns the drop counters.
-    pub(crate) fn counters(&self) -> DropCounters {
-        self.counters
     }
 
     /// Returns the event log, which is empty unless the settings enable it.
@@ -128,6 +121,7 @@ impl TcpStack {
     }
 
     /// Counts the connections in the given state, as `netstat` would.
+    #[cfg(test)]
     pub(crate) fn count_in_state(&self, state: State) -> usize {
         self.connections_by_endpoints
             .values()
@@ -248,12 +242,8 @@ impl TcpStack {
     /// Creates a connection for a SYN to a listening port, unless one of the port's queues is full.
     fn receive_syn(&mut self, now: TrueTime, segment: &Segment, packet: &[u8]) {
         let port = segment.to.port;
-        if self.is_accept_queue_full(port) {
-            self.counters.accept_queue_full += 1;
-            return;
-        }
-        if self.syn_queue_length(port) >= self.settings.syn_backlog {
-            self.counters.syn_queue_full += 1;
+        let is_syn_queue_full = self.syn_queue_length(port) >= self.settings.syn_backlog;
+        if is_syn_queue_full || self.is_accept_queue_full(port) {
             return;
         }
 
@@ -274,7 +264,6 @@ impl TcpStack {
         };
         if connection.is_half_open() && !segment.rst && self.is_accept_queue_full(segment.to.port) {
             // As on Linux, ignore the final ACK. The SYN-ACK will be retransmitted.
-            self.counters.accept_queue_full += 1;
             return;
         }
 

@@ -99,7 +99,8 @@ impl NumberTemplate {
             NumberTemplate::Text(template) => values.fill(template).map_err(|error: TemplateError| error.cause)?.text,
         };
 
-        match text.trim().parse::<f64>() {
+        // A placeholder separates thousands with commas.
+        match text.trim().replace(',', "").parse::<f64>() {
             Ok(number) if number.is_finite() && number >= 0.0 => Ok(number),
             _ => Err(ValidationError::new(
                 format!("`{text}` is not a number of at least 0"),
