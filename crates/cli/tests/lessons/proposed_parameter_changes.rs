@@ -3,6 +3,7 @@
 
 use super::runs::{failed_claims, run_lesson, selected_lessons};
 use schism_lessons::lessons::{LessonFile, VariantComparison, builtin_lessons};
+use schism_trace::rng::seed_range::SeedRange;
 use std::path::Path;
 
 /// Parses a code span of the form `--set NAME=VALUE --set NAME=VALUE`.
@@ -60,29 +61,29 @@ fn proposed_changes_are_valid() {
 fn proposed_changes_affect_the_measurements() {
     let mut failures = Vec::new();
     for lesson in selected_lessons() {
-        let measured = |comparison: &VariantComparison| {
-            let claims = comparison.claims.iter();
-            // Compare as text, because NaN is not equal to itself.
-            claims
-                .map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured))
-                .collect::<Vec<_>>()
-        };
-        let unchanged = measured(&run_lesson(&lesson, 0));
+        for seed in SeedRange::from_env(1).unwrap().iter() {
+            let unchanged = measurements(&run_lesson(&lesson, seed));
 
-        for change in parse_proposed_changes(&lesson) {
-            let comparison = run_lesson(&apply_change(&lesson, &change), 0);
-            if !comparison.all_claims_hold() {
-                failures.push(format!(
-                    "{}, {change:?}: {:?}",
-                    lesson.name,
-                    failed_claims(&comparison.claims)
-                ));
-            }
-            if measured(&comparison) == unchanged {
-                failures.push(format!("{}, {change:?} changes nothing", lesson.name));
+            for change in parse_proposed_changes(&lesson) {
+                let experiment = format!("{}, seed {seed}, {change:?}", lesson.name);
+                let comparison = run_lesson(&apply_change(&lesson, &change), seed);
+                if !comparison.all_claims_hold() {
+                    failures.push(format!("{experiment}: {:?}", failed_claims(&comparison.claims)));
+                }
+                if measurements(&comparison) == unchanged {
+                    failures.push(format!("{experiment} changes nothing"));
+                }
             }
         }
     }
 
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// Returns the measurements as text, because NaN is not equal to itself.
+fn measurements(comparison: &VariantComparison) -> Vec<String> {
+    let claims = comparison.claims.iter();
+    claims
+        .map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured))
+        .collect()
 }

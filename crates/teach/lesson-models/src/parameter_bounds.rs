@@ -20,6 +20,9 @@ const EDGE_PRECISION: f64 = 1e-9;
 /// bounds are rounded to whole numbers.
 const PROBING_FACTORS: [f64; 2] = [0.75, 1.5];
 
+/// The factors by which a rejected value is varied to find an accepted one.
+const SEARCH_FACTORS: [f64; 4] = [0.25, 0.5, 2.0, 4.0];
+
 /// A value that a model does not accept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RejectedParameter {
@@ -166,6 +169,8 @@ impl Conflict<'_> {
             let end = self.violated_end(&self.allowed);
             candidates.extend([end, end.floor(), end.ceil()]);
         }
+        // If several parameters were changed, the original value may conflict too.
+        candidates.extend(SEARCH_FACTORS.map(|factor| self.representable(name, given * factor)));
         let mut accepted = candidates.into_iter().find(|value| self.accepts(name, *value))?;
 
         let mut rejected = given;
