@@ -26,51 +26,47 @@ fn measured(run: &VariantRun, claim: &str) -> f64 {
         .unwrap()
 }
 
+/// Each of the 24 files takes a round trip of 190 ms, and the first one another to connect.
 #[test]
-fn distance_and_queueing_match_the_delays_per_page() {
-    for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
-        let timelines = &run.results.traces.requests;
-        let distance = mean_ms(timelines, SpanKind::Distance);
-        let queue = mean_ms(timelines, SpanKind::Queueing);
-        let expected_distance = measured(&run, "propagation delay per page");
-        let expected_queue = measured(&run, "queueing delay per page");
+fn distance_processing_and_transfer_are_separate() {
+    let lesson = find_lesson("latency-not-bandwidth").unwrap();
+    let comparison = compare_variants(&*lesson.model, lesson.model.variant("far-away"), 7).unwrap();
+    let files = &comparison.runs[0].results.traces.requests;
 
-        // The lesson counts all remaining time as propagation delay. Each of the 30 responses is rounded to a tick, and
-        // those rounding errors are included.
-        assert!(
-            (0.0..=31.0).contains(&(expected_distance - distance)),
-            "{distance} and {expected_distance}"
-        );
-        assert!((queue - expected_queue).abs() < 0.1, "{queue} and {expected_queue}");
+    for (kind, expected_ms) in [
+        (SpanKind::Distance, 190.0 * 25.0 / 24.0),
+        (SpanKind::Processing, 2.0),
+        (SpanKind::Transfer, 10.0),
+    ] {
+        let measured_ms = mean_ms(files, kind);
+        assert!((measured_ms - expected_ms).abs() < 0.1, "{kind:?}: {measured_ms}");
     }
 }
 
-/// Each file of the first page spends one second being processed and 40 ms in flight in each direction.
+/// The waterfall must tell the file whose packet is lost from those that wait for it.
 #[test]
-fn processing_is_separate_from_distance() {
-    let head_of_line = find_lesson("head-of-line").unwrap();
-    for run in run_lesson(&head_of_line, 7).runs {
-        let page = &run.results.traces.requests[..50];
-        let processing = mean_ms(page, SpanKind::Processing);
-        let distance = mean_ms(page, SpanKind::Distance);
+fn files_behind_a_lost_packet_queue_only_over_tcp() {
+    let lesson = find_lesson("head-of-line").unwrap();
+    for (variant, expected_waiting) in [("http-2", 18), ("http-3", 0)] {
+        let comparison = compare_variants(&*lesson.model, lesson.model.variant(variant), 7).unwrap();
+        let requests = &comparison.runs[0].results.traces.requests;
+        let count_files_with = |kind| {
+            let page = requests.iter().filter(|file| &*file.class == "one lost packet");
+            page.filter(|file| file.spans.iter().any(|span| span.kind == kind))
+                .count()
+        };
 
-        assert!(
-            (1000.0..1010.0).contains(&processing),
-            "{}: {processing}",
-            run.setup.variant
-        );
-        assert!((80.0..100.0).contains(&distance), "{}: {distance}", run.setup.variant);
+        assert_eq!(count_files_with(SpanKind::Lost), 1, "{variant}");
+        assert_eq!(count_files_with(SpanKind::Queueing), expected_waiting, "{variant}");
     }
 }
 
-/// Phones wait for a long time. None of that may be attributed to distance, so each span of that kind must stay within
+/// Clients wait for a long time. None of that may be attributed to distance, so each span of that kind must stay within
 /// a few network latencies.
 #[test]
 fn queueing_and_waiting_for_lost_responses_are_not_distance() {
-    let changes = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
-    let lesson = find_lesson("million-connections").unwrap();
-    let model = lesson.model.with_parameters(&changes).unwrap();
-    let comparison = compare_variants(&*model, model.variant("one-address"), 7).unwrap();
+    let model = find_lesson("tls-handshake-storm").unwrap().model;
+    let comparison = compare_variants(&*model, model.variant("full"), 7).unwrap();
 
     let requests = &comparison.runs[0].results.traces.requests;
     let spans = requests.iter().flat_map(|request| &request.spans);
@@ -88,7 +84,7 @@ fn request_that_timed_out_is_not_served() {
         .traces
         .requests
         .iter()
-        .filter(|timeline| timeline.at > ScenarioTime::from_secs(5));
+        .filter(|timeline| timeline.at >= ScenarioTime::from_secs(2));
     let (served, unserved): (Vec<&TracedRequest>, Vec<&TracedRequest>) =
         timelines.partition(|timeline| timeline.served == Some(true));
 

@@ -10,11 +10,10 @@ use schism_lesson_models::simulation_helpers::{SimulationBuilder, Timing, host_i
 use schism_lesson_models::tls;
 use schism_sim::host::Host;
 use schism_trace::digest::Digest;
-use std::sync::Arc;
 use std::time::Duration;
 
 async fn echo_server(host: Host) {
-    let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
+    let endpoint = bind_server(&host, b"echo", 1200).unwrap();
     loop {
         let connection = endpoint.accept().await;
         connection.established().await.unwrap();

@@ -3,11 +3,10 @@
 
 use crate::request_tracing::{self, CallGuard, CallKey};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::{A, NS};
+use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use rand::RngExt;
 use schism_sim::host::{Host, SimStateAccess};
-use schism_sim::network::ip_address::host_at_address;
 use schism_trace::HostId;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
@@ -15,16 +14,12 @@ use std::time::Duration;
 
 /// The port of every server.
 const PORT: u16 = 53;
-/// The maximum number of delegations followed for one name.
-const MAX_DELEGATIONS: usize = 4;
 
 /// A name server's response to a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DnsResponse {
     /// The name's address and its TTL in seconds.
     Address(Ipv4Addr, u32),
-    /// A referral to the server at this address, and its TTL in seconds.
-    Delegation(Ipv4Addr, u32),
     /// A server failure (`SERVFAIL`).
     Failure,
 }
@@ -50,15 +45,6 @@ fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec
         DnsResponse::Address(address, ttl_s) => {
             message.add_answer(Record::from_rdata(name.clone(), ttl_s, RData::A(A(address))));
         }
-        DnsResponse::Delegation(server, ttl_s) => {
-            // A referral names the zone's server and adds that server's address, which is called a glue record.
-            let zone = name.base_name();
-            let glue = Name::from_ascii("ns.")
-                .and_then(|ns| ns.append_domain(&zone))
-                .unwrap_or_else(|_| zone.clone());
-            message.add_authority(Record::from_rdata(zone, ttl_s, RData::NS(NS(glue.clone()))));
-            message.add_additional(Record::from_rdata(glue, ttl_s, RData::A(A(server))));
-        }
         DnsResponse::Failure => message.metadata.response_code = ResponseCode::ServFail,
     }
 
@@ -66,20 +52,9 @@ fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec
 }
 
 fn decode_response(message: &Message) -> DnsResponse {
-    let first_address = |records: &[Record]| {
-        records.iter().find_map(|record| match &record.data {
-            RData::A(A(address)) => Some((*address, record.ttl)),
-            _ => None,
-        })
-    };
-
-    if message.metadata.response_code != ResponseCode::NoError {
-        return DnsResponse::Failure;
-    }
-    match (first_address(&message.answers), first_address(&message.additionals)) {
-        (Some((address, ttl_s)), _) => DnsResponse::Address(address, ttl_s),
-        (None, Some((server, ttl_s))) => DnsResponse::Delegation(server, ttl_s),
-        (None, None) => DnsResponse::Failure,
+    match message.answers.first().map(|record| (&record.data, record.ttl)) {
+        Some((RData::A(A(address)), ttl_s)) => DnsResponse::Address(*address, ttl_s),
+        _ => DnsResponse::Failure,
     }
 }
 
@@ -143,36 +118,10 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
     }
 }
 
-/// An iterative resolver that starts at the root and remembers the authoritative server.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct IterativeResolver {
-    /// The server to query first.
-    server: HostId,
-}
-
-impl IterativeResolver {
-    /// Creates a resolver that knows only the root server.
-    pub(crate) fn from_root(root: HostId) -> IterativeResolver {
-        IterativeResolver { server: root }
-    }
-
-    /// Follows delegations and returns the name's address and its TTL in seconds, or `None` on timeout or failure.
-    pub(crate) async fn resolve(&mut self, host: &Host, name: &str, timeout: Duration) -> Option<(Ipv4Addr, u32)> {
-        for _ in 0..=MAX_DELEGATIONS {
-            match query(host, self.server, name, timeout).await? {
-                DnsResponse::Address(address, ttl_s) => return Some((address, ttl_s)),
-                DnsResponse::Delegation(server, _) => self.server = host_at_address(server),
-                DnsResponse::Failure => return None,
-            }
-        }
-        None
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_sim::network::ip_address::host_address;
+    use schism_sim::network::ip_address::{host_address, host_at_address};
 
     #[test]
     fn responses_round_trip() {
@@ -182,11 +131,7 @@ mod tests {
         assert_eq!(request.queries[0].name(), &name);
 
         let server = host_address(HostId(300));
-        for response in [
-            DnsResponse::Address(server, 60),
-            DnsResponse::Delegation(server, 86_400),
-            DnsResponse::Failure,
-        ] {
+        for response in [DnsResponse::Address(server, 60), DnsResponse::Failure] {
             let message = Message::from_vec(&encode_response(&request, &name, response)).unwrap();
             assert_eq!(message.metadata.id, 7);
             assert_eq!(decode_response(&message), response);

@@ -1,449 +1,354 @@
-//! The `dns-outage` lesson: an authoritative server is unreachable, and retries in the layers above it amplify every
-//! query.
+//! The `dns-outage` lesson: the responses of an authoritative server are lost, and retries in the layers above it
+//! amplify every query.
 //!
 //! Suppose that each of L layers makes up to A attempts on the layer below, and that an attempt by the lowest layer
 //! fails with probability p. One request then causes (1 - p^(A^L)) / (1 - p) queries on average, or A^L if every query
 //! fails. To the operator of the authoritative server, the network outage looks like an attack.
 
 use crate::components;
-use crate::dns::{self, DnsResponse, query};
+use crate::dns::{self, DnsResponse};
 use crate::evidence_tables::{EvidenceTable, decimal_millis, mean};
 use crate::model_description::describe_model;
-use crate::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use crate::predictions::Tolerance::{Absolute, Relative};
+use crate::model_trait::{DerivedValue, LessonModel, RequestArrival, VariantResults, VariantSetup};
+use crate::predictions::Tolerance::Absolute;
 use crate::predictions::{Measurement, Predictions};
 use crate::request_tracing;
-use crate::simulation_helpers::{
-    Period, assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng,
-};
-use rand::RngExt;
-use schism_faults::kinds::{Latency, Partition};
-use schism_faults::schedule::{Fault, Target};
+use crate::simulation_helpers::{Period, host_id, paced_arrivals, packet_loss, random_delay, workload_rng};
+use schism_faults::kinds::Latency;
+use schism_faults::schedule::{Fault, FaultKind, Target};
 use schism_report::request_spans::SpanKind;
 use schism_run::RunError;
 use schism_sim::host::Host;
 use schism_sim::network::ip_address::host_address;
-use schism_trace::time::{DurationExt, ScenarioTime};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
-const NAIVE: &str = "no-cache";
-const SERVE_STALE: &str = "serve-stale";
+const NO_CACHE: &str = "no-cache";
 const ONE_LAYER: &str = "one-layer";
-const BOTH: &str = "both";
+const SERVE_STALE: &str = "serve-stale";
 
-/// The claim names for each of the four outages.
-const QUERIES: [&str; 4] = [
-    "queries per request, partitioned",
-    "queries per request, most lost",
-    "queries per request, half lost",
-    "queries per request, slow",
-];
-const SERVED: [&str; 4] = [
-    "served in time, partitioned",
-    "served in time, most lost",
-    "served in time, half lost",
-    "served in time, slow",
-];
-/// The index of the first outage. The outages are, in order: a partition, heavy loss, 50 % loss, and high latency.
-const PARTITIONED: usize = 0;
-const SLOW: usize = 3;
+const QUERIES: &str = "load per request";
+const SERVED: &str = "served during the outage";
 
-/// The failure recheck timer. RFC 8767, section 5, recommends 30 s; this lesson runs six times faster.
-const RECHECK: Duration = Duration::from_secs(5);
-/// The base of the exponential backoff with full jitter.
+const STUB: &str = "stub";
+const RESOLVER: &str = "resolver";
+const AUTHORITY: &str = "authority";
+
+const REQUESTS_PER_S: f64 = 16.0;
+/// The period whose requests are measured. The outage starts with it, and lasts until they have all ended.
+const MEASURED: Period = Period::new(3.0, 13.0);
+/// The recursive resolver's timeout for the authoritative server.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
+/// The TTL, which is also the time after which a failed refresh is repeated. For that, RFC 8767 recommends 30 s.
+const TTL_S: u32 = 5;
+/// The limit of the first pause in an exponential backoff with full jitter.
 const BASE_BACKOFF: Duration = Duration::from_millis(200);
-/// The maximum of that backoff.
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+const LATENCY_MS: u64 = 15;
+const TICK_MS: u64 = 1;
+/// The time that each layer allows for the messages to and from the layer below.
+const TIMEOUT_MARGIN: Duration = Duration::from_millis(4 * LATENCY_MS);
 
-/// A setting of each layer that retries: the application, its stub resolver and the recursive resolver.
-struct PerLayer<T> {
-    app: T,
-    stub: T,
-    resolver: T,
+/// How one layer queries the next.
+#[derive(Clone, Copy)]
+struct RetryPolicy {
+    attempts: u32,
+    timeout: Duration,
+}
+
+impl RetryPolicy {
+    /// Returns the policy of the layer above, whose timeout lets this one use up its attempts.
+    fn for_caller(self, attempts: u32) -> RetryPolicy {
+        let timeout = self.timeout * self.attempts + TIMEOUT_MARGIN;
+        RetryPolicy { attempts, timeout }
+    }
+}
+
+/// The layers that can retry.
+struct Layers {
+    app: RetryPolicy,
+    stub: RetryPolicy,
+    resolver: RetryPolicy,
 }
 
 /// The lesson's parameters, documented with their symbols in `lessons/dns-outage.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DnsOutage {
-    requests_per_s: f64,
-    names: u32,
-    app_attempts: u32,
-    stub_attempts: u32,
-    resolver_attempts: u32,
-    attempt_timeout_ms: u64,
-    most_lost: f64,
-    half_lost: f64,
-    slow_s: f64,
-    outage_s: f64,
-    ttl_s: u32,
-    latency_ms: u64,
-    tick_ms: u64,
+    attempts: u32,
+    loss_percent: f64,
+    delay_s: u32,
 }
 
 impl DnsOutage {
-    /// Returns the period of the `n`-th outage.
-    fn outage(&self, n: usize) -> Period {
-        let from_s = self.outage_s * (1 + 2 * n) as f64;
-        Period::starting_at(from_s, self.outage_s)
+    fn layers(&self, variant: &str) -> Layers {
+        let lower_attempts = if variant == NO_CACHE { self.attempts } else { 1 };
+        let resolver = RetryPolicy {
+            attempts: lower_attempts,
+            timeout: QUERY_TIMEOUT,
+        };
+        let stub = resolver.for_caller(lower_attempts);
+        let app = stub.for_caller(self.attempts);
+        Layers { app, stub, resolver }
     }
 
+    /// Returns the probability that a query to the authoritative server times out during the outage.
+    fn failure_probability(&self) -> f64 {
+        if self.delay_s > 0 {
+            1.0
+        } else {
+            self.loss_percent / 100.0
+        }
+    }
+
+    /// Returns a duration in which every request ends, whether it retries in all layers or backs off.
     fn duration_s(&self) -> f64 {
-        self.outage(SLOW).until_s + 1.0
+        let retries = self.layers(NO_CACHE).app.timeout * self.attempts;
+        let pauses = BASE_BACKOFF * 2_u32.pow(self.attempts);
+        MEASURED.until_s + (retries + pauses).as_secs_f64()
     }
 
-    /// Returns the maximum duration of a request. This much time at the end of an outage is not measured, so that every
-    /// measured request completes within the outage.
-    fn max_request_s(&self) -> f64 {
-        let app = f64::from(self.app_attempts);
-        let stub = f64::from(self.stub_attempts);
-        let resolver = f64::from(self.resolver_attempts);
-
-        let hops_ms = app * (stub + 1.0) * (8.0 * self.latency_ms as f64 + 4.0 * self.tick_ms as f64);
-        let timeout_ms = self.attempt_timeout_ms as f64;
-        let naive_ms = app * stub * resolver * timeout_ms + hops_ms;
-        let one_layer_ms = app * (timeout_ms + decimal_millis(MAX_BACKOFF)) + hops_ms;
-        naive_ms.max(one_layer_ms) / 1000.0
-    }
-
-    /// Returns the probability that a query times out, for each outage.
-    fn failure_probabilities(&self) -> [f64; 4] {
-        [1.0, self.most_lost, self.half_lost, 1.0]
-    }
-
-    /// Returns the maximum number of attempts of each layer.
-    fn attempts(&self, variant: &str) -> PerLayer<u32> {
-        match variant {
-            ONE_LAYER | BOTH => PerLayer {
-                app: self.app_attempts,
-                stub: 1,
-                resolver: 1,
-            },
-            _ => PerLayer {
-                app: self.app_attempts,
-                stub: self.stub_attempts,
-                resolver: self.resolver_attempts,
-            },
-        }
-    }
-
-    /// Returns the per-attempt timeouts of the three layers. Each layer's timeout is long enough for the layer below to
-    /// use up all of its attempts.
-    fn timeouts(&self, variant: &str) -> PerLayer<Duration> {
-        let attempts = self.attempts(variant);
-        let slack = Duration::from_millis(8 * self.latency_ms + 4 * self.tick_ms);
-
-        let resolver = Duration::from_millis(self.attempt_timeout_ms);
-        let stub = resolver * attempts.resolver + slack;
-        let app = (stub + slack) * attempts.stub + slack;
-        PerLayer { app, stub, resolver }
-    }
-
-    /// Predicts the queries and the served requests in each outage, for a variant whose resolver does not cache.
     fn predict_without_cache(&self, claims: &mut Predictions, variant: &'static str) {
-        let attempts = self.attempts(variant);
-        let max_attempts = attempts.app * attempts.stub * attempts.resolver;
+        let Layers { app, stub, resolver } = self.layers(variant);
+        let max_queries = app.attempts * stub.attempts * resolver.attempts;
+        let failure = self.failure_probability();
 
-        for (outage, failure_probability) in self.failure_probabilities().into_iter().enumerate() {
-            let all_attempts_fail = failure_probability.powi(max_attempts as i32);
-            let queries = if failure_probability < 1.0 {
-                (1.0 - all_attempts_fail) / (1.0 - failure_probability)
-            } else {
-                f64::from(max_attempts)
-            };
-            let rationale = format!(
-                "the sum of p^k for 0 <= k < {max_attempts}, where the failure probability p is {failure_probability}"
-            );
-            claims.add(
-                QUERIES[outage],
-                variant,
-                (queries, "queries"),
-                Relative(0.15),
-                rationale,
-            );
-
-            let rationale = format!(
-                "1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail"
-            );
-            let served = (100.0 * (1.0 - all_attempts_fail), "%");
-            claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
+        // A request sends query k + 1 if the first k fail.
+        let mut mean = 0.0;
+        let mut mean_square = 0.0;
+        for k in 0..max_queries {
+            let is_sent = failure.powi(k as i32);
+            mean += is_sent;
+            mean_square += f64::from(2 * k + 1) * is_sent;
         }
-    }
+        let tolerance = Absolute(sampling_error(mean_square - mean * mean));
+        let rationale = format!("the sum of p^k for 0 <= k < {max_queries}, where a query fails with probability p");
+        claims.add(QUERIES, variant, (mean, "queries"), tolerance, rationale);
 
-    /// Adds the predictions for a variant whose resolver serves expired records.
-    fn predict_with_stale_records(&self, claims: &mut Predictions, variant: &'static str) {
-        for served in SERVED {
-            let rationale = "a cached record is served even after it expires";
-            claims.add(served, variant, (100.0, "%"), Absolute(1.0), rationale);
-        }
-
-        // Only the first request in each recheck interval queries a name.
-        let recheck_s = RECHECK.as_secs_f64();
-        let queries = f64::from(self.names * self.attempts(variant).resolver) / (recheck_s * self.requests_per_s);
-        let rationale = "each name is queried once per failure recheck interval";
-        claims.add(
-            QUERIES[PARTITIONED],
-            variant,
-            (queries, "queries"),
-            Absolute(queries.max(0.1)),
-            rationale,
-        );
+        let unserved = failure.powi(max_queries as i32);
+        let tolerance = Absolute(100.0 * sampling_error(unserved * (1.0 - unserved)));
+        let rationale = format!("1 - p^{max_queries}, because a request fails only if all of its queries fail");
+        claims.add(SERVED, variant, (100.0 * (1.0 - unserved), "%"), tolerance, rationale);
     }
 }
 
-/// The lesson's simulation state.
-type Sim = components::LessonSim<DnsOutage, RunLog, RequestDetail>;
-
-#[derive(Default)]
-struct RunLog {
-    /// The time of each query to the authoritative server.
-    queries: Vec<ScenarioTime>,
+/// Returns the tolerance for the mean of a whole number per measured request: four standard errors, and two more
+/// units in total, because rare events are not normally distributed.
+fn sampling_error(variance: f64) -> f64 {
+    let requests = REQUESTS_PER_S * MEASURED.duration_s();
+    4.0 * (variance.max(0.0) / requests).sqrt() + 2.0 / requests
 }
+
+type Sim = components::LessonSim<DnsOutage, (), RequestDetail>;
 
 #[derive(Clone, Copy, Default)]
 struct RequestDetail {
-    /// The number of authoritative queries that the request caused.
+    /// The number of queries to the authoritative server that the request caused.
     queries: u32,
+    /// The current attempt of the application, counted from 1.
+    app_attempt: u32,
 }
 
 describe_model!(DnsOutage, "dns-outage");
 
 impl LessonModel for DnsOutage {
-    fn bounds(&self) -> Vec<ParameterBound> {
-        vec![
-            (
-                "attempt_timeout_ms",
-                2.0 * self.latency_ms as f64 + 3.0 * self.tick_ms as f64..=1000.0,
-            ),
-            ("slow_s", self.attempt_timeout_ms as f64 / 1000.0..=60.0),
-            ("outage_s", (self.max_request_s() + 4.0).ceil()..=60.0),
-            // Every name must be cached before the first outage.
-            ("names", 1.0..=(self.requests_per_s * self.outage_s / 6.0).floor()),
-            ("tick_ms", 1.0..=self.latency_ms as f64),
-        ]
-    }
-
     fn derived_values(&self) -> Vec<DerivedValue> {
-        // The placeholders are named after the layer that is waited for.
-        let timeouts = self.timeouts(NAIVE);
         vec![
-            ("resolver_ms", timeouts.stub.as_millis() as f64),
-            ("stub_ms", timeouts.app.as_millis() as f64),
-            ("longest_s", self.max_request_s()),
+            ("requests_per_s", REQUESTS_PER_S),
+            ("outage_at_s", MEASURED.from_s),
+            ("load_until_s", MEASURED.until_s),
+            ("query_timeout_ms", decimal_millis(QUERY_TIMEOUT)),
+            ("ttl_s", TTL_S.into()),
         ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        self.predict_without_cache(claims, NAIVE);
+        self.predict_without_cache(claims, NO_CACHE);
         self.predict_without_cache(claims, ONE_LAYER);
-        self.predict_with_stale_records(claims, SERVE_STALE);
-        self.predict_with_stale_records(claims, BOTH);
+
+        let queries = 1.0 / (f64::from(TTL_S) * REQUESTS_PER_S);
+        let tolerance = Absolute(sampling_error(0.0));
+        let rationale = "one request per TTL tries to refresh the address";
+        claims.add(QUERIES, SERVE_STALE, (queries, "queries"), tolerance, rationale);
+
+        let rationale = "the cached address is served even after it expires";
+        claims.add(SERVED, SERVE_STALE, (100.0, "%"), Absolute(0.0), rationale);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let mut stream = workload_rng(seed);
-        let load = paced_arrivals(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0);
-        assign_random_kinds(load, &mut stream, self.names)
+        paced_arrivals(&mut workload_rng(seed), REQUESTS_PER_S, MEASURED.until_s, 0)
     }
 
-    /// Returns four successive outages between the resolver and the authoritative server.
     fn faults(&self) -> Vec<Fault> {
-        let target = |name: &str| vec![Target(name.into())];
-        let parts_per_million = |fraction: f64| (fraction * 1e6) as u32;
-        let kinds = [
-            Partition {
-                groups: vec![target("resolver"), target("authority")],
-            }
-            .into(),
-            packet_loss("resolver", "authority", parts_per_million(self.most_lost)),
-            packet_loss("resolver", "authority", parts_per_million(self.half_lost)),
-            Latency {
-                a: target("resolver"),
-                b: target("authority"),
-                // Half of the delay in each direction.
-                extra_ms: (self.slow_s * 500.0) as u64,
-            }
-            .into(),
-        ];
+        let from_ms = (MEASURED.from_s * 1000.0) as u64;
+        let loss = packet_loss(AUTHORITY, RESOLVER, (self.loss_percent * 10_000.0).round() as u32);
+        let mut faults = vec![Fault::new(from_ms, None, loss)];
 
-        let ms = |s: f64| (s * 1000.0) as u64;
-        let duration_ms = ms(self.outage_s);
-        let fault = |(index, kind)| Fault::new(ms(self.outage(index).from_s), Some(duration_ms), kind);
-        kinds.into_iter().enumerate().map(fault).collect()
+        if self.delay_s > 0 {
+            let delay = Latency {
+                a: vec![Target(RESOLVER.into())],
+                b: vec![Target(AUTHORITY.into())],
+                // Half of the delay in each direction.
+                extra_ms: u64::from(self.delay_s) * 500,
+            };
+            faults.push(Fault::new(from_ms, None, FaultKind::from(delay)));
+        }
+        faults
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(self, setup, self.tick_ms, self.duration_s(), self.latency_ms)
-            .host("authority", Sim::authority)
-            .host("resolver", Sim::resolver)
-            .host("apps", |sim, host| sim.offer(host, Sim::request))
+        Sim::deploy(self, setup, TICK_MS, self.duration_s(), LATENCY_MS)
+            .host(AUTHORITY, |_, host| {
+                dns::serve(host, async |host, _| {
+                    DnsResponse::Address(host_address(host.id()), TTL_S)
+                })
+            })
+            .host(RESOLVER, Sim::resolver)
+            .host(STUB, Sim::stub)
+            .host("app", |sim, host| sim.offer(host, Sim::request))
             .run(Sim::measure, Sim::evidence)
     }
 }
 
-/// An entry of the recursive resolver's cache.
+/// The recursive resolver's cached address.
 #[derive(Debug, Clone, Copy)]
 struct CacheEntry {
     address: Ipv4Addr,
-    /// The time of the next refresh: when the TTL or the failure recheck timer expires.
-    until: ScenarioTime,
+    refresh_at: ScenarioTime,
+}
+
+impl CacheEntry {
+    fn new(host: &Host, address: Ipv4Addr) -> CacheEntry {
+        let refresh_at = host.scenario_time() + Duration::from_secs(TTL_S.into());
+        CacheEntry { address, refresh_at }
+    }
+}
+
+/// Sends one query, and marks the rest of the request as a retry if it fails.
+async fn attempt(host: &Host, server: &str, name: &str, timeout: Duration) -> Option<Ipv4Addr> {
+    if let Some(DnsResponse::Address(address, _)) = dns::query(host, host_id(host, server), name, timeout).await {
+        return Some(address);
+    }
+    request_tracing::begin_retry();
+    None
+}
+
+/// Returns the number of the request that queries `name`. Each request puts it there, so that its queries can be counted.
+fn request_number(name: &str) -> usize {
+    let first_label = name.split('.').next().unwrap_or_default();
+    first_label.parse().expect("every name starts with a number")
 }
 
 impl Sim {
-    async fn authority(self: Rc<Self>, host: Host) {
-        dns::serve(host, async move |host, _| {
-            DnsResponse::Address(host_address(host.id()), self.params.ttl_s)
+    /// Starts a row in the waterfall of a request.
+    fn begin_stage(&self, request: usize, stub_attempt: u32) {
+        let app_attempt = self.detail(request).app_attempt;
+        request_tracing::begin_stage(&format!("app {app_attempt}, stub {stub_attempt}"));
+    }
+
+    /// Runs one request of the application.
+    async fn request(&self, host: &Host, number: usize) -> bool {
+        let name = format!("{number}.shop.example.");
+        let policy = self.params.layers(self.variant).app;
+
+        for failures in 0..policy.attempts {
+            self.detail(number).app_attempt = failures + 1;
+            self.begin_stage(number, 1);
+            if failures > 0 && self.variant != NO_CACHE {
+                request_tracing::begin_span(host, SpanKind::Idle, "backs off");
+                host.sleep(random_delay(host, BASE_BACKOFF * 2_u32.pow(failures - 1)))
+                    .await;
+            }
+            if attempt(host, STUB, &name, policy.timeout).await.is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn stub(self: Rc<Self>, host: Host) {
+        let policy = self.params.layers(self.variant).stub;
+        dns::serve(host, async move |host, name| {
+            for stub_attempt in 1..=policy.attempts {
+                self.begin_stage(request_number(&name), stub_attempt);
+                if let Some(address) = attempt(host, RESOLVER, &name, policy.timeout).await {
+                    return DnsResponse::Address(address, TTL_S);
+                }
+            }
+            DnsResponse::Failure
         })
         .await;
     }
 
-    /// Runs the recursive resolver. Queried names have the form `request.name.example.`, where the first label
-    /// identifies the request.
     async fn resolver(self: Rc<Self>, host: Host) {
-        let cache = RefCell::default();
-        dns::serve(host, async move |host, name| self.resolve(host, &cache, &name).await).await;
+        let cache = Cell::new(None);
+        dns::serve(host, async move |host, name| {
+            let address = if self.variant == SERVE_STALE {
+                self.resolve_with_cache(host, &cache, &name).await
+            } else {
+                self.query_authority(host, &name).await
+            };
+            address.map_or(DnsResponse::Failure, |address| DnsResponse::Address(address, TTL_S))
+        })
+        .await;
     }
 
-    /// Answers from the cache if the variant has one and the entry is fresh, or else asks the authoritative server.
-    /// If that fails, an expired entry is served.
-    async fn resolve(
-        &self,
-        host: &Host,
-        cache: &RefCell<BTreeMap<String, CacheEntry>>,
-        query_name: &str,
-    ) -> DnsResponse {
-        // The first label, such as `r17`, carries the number of the request. It is not part of the cache key.
-        let (request_label, name) = query_name.split_once('.').unwrap_or(("", query_name));
-        let request = request_label.trim_start_matches('r').parse().unwrap_or_default();
-
-        let cached = match self.variant {
-            SERVE_STALE | BOTH => cache.borrow().get(name).copied(),
-            _ => None,
-        };
-        if let Some(cached) = cached {
-            if cached.until > host.scenario_time() {
-                request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
-                return DnsResponse::Address(cached.address, self.params.ttl_s);
+    /// Answers from the cache. Once per TTL, tries to refresh it first.
+    async fn resolve_with_cache(&self, host: &Host, cache: &Cell<Option<CacheEntry>>, name: &str) -> Option<Ipv4Addr> {
+        let cached = cache.get();
+        if let Some(entry) = cached {
+            if host.scenario_time() < entry.refresh_at {
+                request_tracing::annotate(host, SpanKind::Processing, "cached address");
+                return Some(entry.address);
             }
 
-            // Serve other requests from the cache while this one refreshes the entry.
-            let until = host.scenario_time() + RECHECK;
-            cache.borrow_mut().insert(name.into(), CacheEntry { until, ..cached });
+            // Other requests keep using the cache while this one waits for the authoritative server.
+            cache.set(Some(CacheEntry::new(host, entry.address)));
+            request_tracing::set_class("refresh");
         }
 
-        let resolved = self.recurse(host, query_name, request).await;
-        match (resolved, cached) {
-            (Some(address), _) => {
-                let until = host.scenario_time() + Duration::from_secs(self.params.ttl_s.into());
-                cache.borrow_mut().insert(name.into(), CacheEntry { address, until });
-                DnsResponse::Address(address, self.params.ttl_s)
-            }
-            (None, Some(stale)) => {
-                request_tracing::annotate(host, SpanKind::Processing, "resolver serves a stale record");
-                let ttl_s = 0;
-                DnsResponse::Address(stale.address, ttl_s)
-            }
-            (None, None) => DnsResponse::Failure,
+        if let Some(address) = self.query_authority(host, name).await {
+            cache.set(Some(CacheEntry::new(host, address)));
+            return Some(address);
         }
+        let stale = cached?;
+        request_tracing::annotate(host, SpanKind::Processing, "uses expired address");
+        Some(stale.address)
     }
 
-    /// Queries the authoritative server.
-    async fn recurse(&self, host: &Host, name: &str, request: usize) -> Option<Ipv4Addr> {
-        let attempts = self.params.attempts(self.variant).resolver;
-        let timeout = self.params.timeouts(self.variant).resolver;
-
-        for _ in 0..attempts {
-            self.detail(request).queries += 1;
-            self.log().queries.push(host.scenario_time());
-
-            let response = query(host, host_id(host, "authority"), name, timeout).await;
-            if let Some(DnsResponse::Address(address, _)) = response {
+    async fn query_authority(&self, host: &Host, name: &str) -> Option<Ipv4Addr> {
+        let policy = self.params.layers(self.variant).resolver;
+        for _ in 0..policy.attempts {
+            self.detail(request_number(name)).queries += 1;
+            if let Some(address) = attempt(host, AUTHORITY, name, policy.timeout).await {
                 return Some(address);
             }
         }
         None
     }
 
-    /// Queries the recursive resolver with the stub resolver's retries. Returns whether the name was resolved.
-    async fn stub_lookup(&self, host: &Host, name: &str) -> bool {
-        let attempts = self.params.attempts(self.variant).stub;
-        let timeout = self.params.timeouts(self.variant).stub;
-
-        for _ in 0..attempts {
-            let response = query(host, host_id(host, "resolver"), name, timeout).await;
-            if matches!(response, Some(DnsResponse::Address(..))) {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Runs one request, with the retries of the application and of its stub resolver.
-    async fn request(&self, host: &Host, number: usize) -> bool {
-        let name = &format!("r{number}.name{}.example.", self.load[number].kind);
-        let attempts = self.params.attempts(self.variant).app;
-        let timeout = self.params.timeouts(self.variant).app;
-
-        for attempt in 0..attempts {
-            let resolved = tokio::time::timeout(timeout, self.stub_lookup(host, name)).await;
-            if resolved == Ok(true) {
-                return true;
-            }
-
-            if [ONE_LAYER, BOTH].contains(&self.variant) {
-                request_tracing::begin_span(host, SpanKind::Idle, "application backs off before retrying");
-                let max_pause = (BASE_BACKOFF * 2_u32.saturating_pow(attempt)).min(MAX_BACKOFF);
-                let pause_ms = host.with_rng(|rng| rng.random_range(0..=max_pause.whole_millis()));
-                host.sleep(Duration::from_millis(pause_ms)).await;
-            }
-        }
-        false
-    }
-
     fn measure(&self) -> Vec<Measurement> {
-        let mut measured = Vec::new();
-        for index in 0..QUERIES.len() {
-            let outage = self.params.outage(index);
-            let window = Period::new(outage.from_s + 0.1, outage.until_s - self.params.max_request_s());
-            let requests = self.requests().offered_in(window);
-
-            let queries = mean(requests.iter().map(|request| request.detail.queries.into()));
-            measured.push(Measurement::new(QUERIES[index], queries));
-            measured.push(Measurement::new(SERVED[index], requests.percent_served()));
-        }
-        measured
+        let requests = self.requests().offered_in(MEASURED);
+        let queries = mean(requests.iter().map(|request| request.detail.queries.into()));
+        vec![
+            Measurement::new(QUERIES, queries),
+            Measurement::new(SERVED, requests.percent_served()),
+        ]
     }
 
-    /// Builds a per-second table around the start of the first outage.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let header = [
-            "second",
-            "offered",
-            "served in time",
-            "unserved",
-            "median ms",
-            "authoritative queries",
-        ];
-        let mut table = EvidenceTable::new("application and resolver counters", &header);
+        let header = ["second", "requests", "served", "failed"];
+        let mut table = EvidenceTable::new("the application's requests, by the second in which they start", &header);
 
-        let requests = self.requests();
-        let start_s = self.params.outage(PARTITIONED).from_s as u32;
-        for second in start_s - 3..start_s + 4 {
-            let period = Period::starting_at(f64::from(second), 1.0);
-            let ended = requests.ended_in(period);
-            table.push_cells(&[
-                &second,
-                &requests.offered_in(period).count(),
-                &ended.served().count(),
-                &ended.unserved().count(),
-                &ended.latency_ms(0.5),
-                &count_in(&self.log().queries, period),
-            ]);
+        for offset_s in [-2.0, -1.0, 0.0, 1.0] {
+            let second = MEASURED.from_s + offset_s;
+            let requests = self.requests().offered_in(Period::starting_at(second, 1.0));
+            let served = requests.served().count();
+            let failed = requests.unserved().count();
+            table.push_cells(&[&second, &requests.count(), &served, &failed]);
         }
         vec![table]
     }

@@ -1,25 +1,18 @@
-//! The `head-of-line` lesson: head-of-line blocking. A page with many resources is loaded over six HTTP/1.1
-//! connections, one HTTP/2 connection and one HTTP/3 connection, first without and then with packet loss.
+//! The `head-of-line` lesson: a page of small files is loaded over HTTP/1.1, HTTP/2 and HTTP/3. The first load has no
+//! packet loss, the second loses one chosen packet, and the others lose packets at random.
 //!
-//! With c connections that each carry one request at a time, n requests take ceil(n / c) times as long as one request.
-//! With multiplexing, they take as long as one request, plus their transmission time on the shared link.
-//!
-//! Suppose that each of the n responses has k packets, and that a packet is lost with probability p. On a single TCP
-//! connection, all data after a lost packet waits for the retransmission. The i-th response to finish is therefore
-//! blocked with probability 1 - (1 - p)^(n k - n + i). On QUIC streams or separate connections, a response waits only
-//! for its own packets, so it is blocked with probability 1 - (1 - p)^k.
+//! With c connections that each carry one request at a time, n files take ceil(n / c) round trips. With multiplexing,
+//! they take one. A lost packet costs about one more round trip. TCP also holds back all later files of its connection,
+//! and QUIC does not, but the page is complete only when the lost file has arrived.
 
-use crate::components::{self, FifoQueue};
-use crate::evidence_tables::{EvidenceTable, percent, percentile_ms, secs_or_nan};
-use crate::model_description::LessonVariant;
+use crate::components;
+use crate::evidence_tables::{EvidenceTable, decimal_millis, mean_ms, percentile_ms};
 use crate::model_description::describe_model;
-use crate::model_trait::{
-    DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
-};
-use crate::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
+use crate::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use crate::page_load::{Browser, HttpVersion, RETRANSMISSION_TIMEOUT, SERVER, TRANSMISSION_TIME, serve};
 use crate::predictions::Tolerance::{Absolute, Relative};
 use crate::predictions::{Measurement, Predictions};
-use crate::simulation_helpers::{packet_loss, sleep_until, span_from_millis, time_from_secs};
+use crate::simulation_helpers::{packet_loss, sleep_until};
 use schism_faults::schedule::Fault;
 use schism_run::RunError;
 use schism_sim::host::Host;
@@ -27,360 +20,273 @@ use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 const HTTP_1: &str = "http-1";
 const HTTP_2: &str = "http-2";
+const HTTP_3: &str = "http-3";
 
-const PAGE_LOAD_TIME: &str = "page load time";
-const PACKETS: &str = "response packets per page";
-const BLOCKED: &str = "responses blocked by a lost packet";
+const WITHOUT_LOSS: &str = "page load time without loss";
+const WITH_LOSS: &str = "average page load time with loss";
+const DELAYED_FILES: &str = "files delayed by one lost packet";
 
-/// The path of a resource that the server generates on request.
-const DYNAMIC_PATH: &str = "/made";
-/// The path of a static resource.
-const STATIC_PATH: &str = "/ready";
-/// The number of pages loaded without loss. The last one is the baseline for each response's latency.
-const BASELINE_PAGES: u32 = 2;
-/// The initial retransmission timeout of the simulated byte streams, in seconds.
-const RETRANSMIT_S: f64 = 0.2;
+/// The round-trip time. The simulator's TCP has no fast retransmit, which would repair a loss in one round trip as QUIC
+/// does. With this value its timeout takes just as long, so neither protocol has an unfair advantage.
+const ROUND_TRIP: Duration = RETRANSMISSION_TIMEOUT;
+/// The file, counted from 1, whose packet the second page loses.
+const LOST_FILE: u32 = 6;
+/// The index of the first page with random loss that is measured.
+const FIRST_LOSSY_PAGE: u32 = 3;
+/// The number of those pages.
+const LOSSY_PAGES: u32 = 60;
+/// The time between the starts of two pages. It suffices to open all connections, or to lose every file of a page.
+const PAGE_INTERVAL: Duration = Duration::from_secs(20);
+const TICK_MS: u64 = 1;
 
 /// The lesson's parameters, documented with their symbols in `lessons/head-of-line.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HeadOfLine {
-    resources: u32,
+    files: u32,
     connections: u32,
-    work_ms: f64,
-    line_ms: f64,
-    packets: u32,
-    packet_bytes: u16,
     loss_percent: f64,
-    pages: u32,
-    latency_ms: u64,
-    tick_ms: u64,
+}
+
+/// Returns the start of the page with the given index. It is the same in all variants, so that they share a time axis.
+fn page_start(index: u32) -> ScenarioTime {
+    ScenarioTime::ZERO + PAGE_INTERVAL * (index + 1)
 }
 
 impl HeadOfLine {
-    fn round_trip_s(&self) -> f64 {
-        2.0 * self.latency_ms as f64 / 1000.0
-    }
-
-    /// Returns the number of sequential requests on each HTTP/1.1 connection.
-    fn rounds(&self) -> f64 {
-        f64::from(self.resources.div_ceil(self.connections))
-    }
-
-    /// Returns the load time of a page of dynamic resources, in seconds.
-    fn page_s(&self, variant: &str) -> f64 {
-        let round_trip = self.round_trip_s();
-        let work = self.work_ms / 1000.0;
-        let transmission = self.line_ms / 1000.0;
-        let multiplexed = round_trip + work + f64::from(self.resources) * transmission;
-
+    fn version(&self, variant: &str) -> HttpVersion {
         match variant {
-            HTTP_1 => 2.0 * round_trip + self.rounds() * (round_trip + work + transmission),
-            HTTP_2 => 2.0 * round_trip + multiplexed,
-            _ => round_trip + multiplexed,
+            HTTP_1 => HttpVersion::Http1(self.connections),
+            HTTP_2 => HttpVersion::Http2,
+            _ => HttpVersion::Http3,
         }
     }
 
-    /// Returns the fraction of packets that are not lost.
-    fn delivery_rate(&self) -> f64 {
-        1.0 - self.loss_percent / 100.0
+    /// Returns the number of requests that can be in flight.
+    fn concurrency(&self, variant: &str) -> u32 {
+        if variant == HTTP_1 {
+            self.connections
+        } else {
+            self.files
+        }
     }
 
-    /// Returns the fraction of blocked responses, and its standard deviation over the pages of a run.
-    fn blocked_fraction(&self, variant: &str) -> (f64, f64) {
-        let responses = f64::from(self.resources);
-        let packets_per_response = f64::from(self.packets);
-        let pages = f64::from(self.pages);
+    /// Returns the time from the start of a page without loss until the arrival of `file`, which is counted from 1.
+    fn arrival(&self, variant: &str, file: u32) -> Duration {
+        let concurrency = self.concurrency(variant);
+        let rounds = file.div_ceil(concurrency);
+        let earlier_in_round = (file - 1) % concurrency;
+        (ROUND_TRIP + TRANSMISSION_TIME) * rounds + TRANSMISSION_TIME * earlier_in_round
+    }
 
-        // Without a shared byte stream, each response is blocked independently.
-        if variant != HTTP_2 {
-            let blocked = 1.0 - self.delivery_rate().powf(packets_per_response);
-            let variance = blocked * (1.0 - blocked) / (responses * pages);
-            return (blocked, variance.sqrt());
+    /// Returns the probability of each number of round trips that a page takes with random loss. A lost packet keeps
+    /// its request in flight for a second round trip, in which its connection cannot start another.
+    fn round_trip_probabilities(&self, variant: &str) -> Vec<f64> {
+        let concurrency = self.concurrency(variant) as usize;
+        let files = self.files as usize;
+        let loss = self.loss_percent / 100.0;
+
+        // The probability of each state, indexed by the files not yet requested and the lost ones in flight.
+        let no_states = vec![vec![0.0; concurrency + 1]; files + 1];
+        let mut states = no_states.clone();
+        states[files][0] = 1.0;
+
+        let mut probabilities = vec![0.0];
+        for _ in 0..2 * files.div_ceil(concurrency) {
+            let mut next = no_states.clone();
+            for (unrequested, by_lost) in states.iter().enumerate() {
+                for (lost, probability) in by_lost.iter().enumerate() {
+                    let requested = unrequested.min(concurrency - lost);
+                    for (newly_lost, chance) in binomial_probabilities(requested, loss).iter().enumerate() {
+                        next[unrequested - requested][newly_lost] += probability * chance;
+                    }
+                }
+            }
+            probabilities.push(std::mem::take(&mut next[0][0]));
+            states = next;
         }
+        probabilities
+    }
 
-        // The first lost packet of a page blocks every response that ends at or after it. The responses are
-        // interleaved, so each of the page's last `responses` packets ends one of them.
-        let total_packets = responses * packets_per_response;
+    fn predict_time_with_loss(&self, claims: &mut Predictions, variant: &'static str) {
         let mut mean = 0.0;
         let mut mean_square = 0.0;
-        for first_lost in 1..=self.resources * self.packets {
-            let probability = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first_lost as i32 - 1);
-            let blocked_packets = total_packets - f64::from(first_lost) + 1.0;
-            let fraction = (blocked_packets / responses).min(1.0);
-            mean += probability * fraction;
-            mean_square += probability * fraction * fraction;
+        for (round_trips, probability) in (0..).zip(self.round_trip_probabilities(variant)) {
+            mean += probability * f64::from(round_trips);
+            mean_square += probability * f64::from(round_trips * round_trips);
         }
+        let standard_error = ((mean_square - mean * mean).max(0.0) / f64::from(LOSSY_PAGES)).sqrt();
 
-        let variance = (mean_square - mean * mean).max(0.0) / pages;
-        (mean, variance.sqrt())
-    }
-
-    /// Returns the start of the packet loss. By then every variant has loaded its first page and the baseline pages.
-    fn loss_from_s(&self) -> f64 {
-        (1.2 * self.page_s(HTTP_1) + f64::from(BASELINE_PAGES) * self.static_page_s(HTTP_1) + 2.0).ceil()
-    }
-
-    /// Returns the approximate load time of a page of static resources.
-    fn static_page_s(&self, variant: &str) -> f64 {
-        if variant == HTTP_1 {
-            self.rounds() * self.round_trip_s()
+        let extra_rounds = mean - f64::from(self.files.div_ceil(self.concurrency(variant)));
+        let round_trip_ms = decimal_millis(ROUND_TRIP);
+        let half_round_ms = decimal_millis(TRANSMISSION_TIME * self.concurrency(variant)) / 2.0;
+        let extra_ms = if variant == HTTP_3 {
+            // Unlike the simulator's TCP, QUIC can lose the same data twice.
+            let second_losses = f64::from(self.files) * (self.loss_percent / 100.0).powi(2);
+            (extra_rounds + second_losses) * round_trip_ms
         } else {
-            self.round_trip_s()
-        }
-    }
-
-    /// Returns a run duration that allows for all pages and their expected retransmission timeouts.
-    fn duration_s(&self, variant: &str) -> f64 {
-        let (blocked, _) = self.blocked_fraction(variant);
-        let timeouts = if variant == HTTP_1 {
-            2.0 + self.rounds() * blocked
-        } else {
-            3.0
+            // On average, the lost file is in the middle of its round, and its timer starts that much before the end.
+            extra_rounds * (round_trip_ms - half_round_ms)
         };
-        let page_s = self.static_page_s(variant) + timeouts * RETRANSMIT_S;
-        self.loss_from_s() + 1.2 * f64::from(self.pages) * page_s
+
+        let time_ms = decimal_millis(self.arrival(variant, self.files)) + extra_ms;
+        // The formula approximates the order of the files within a round, and QUIC's timers.
+        let tolerance = Absolute(0.1 * time_ms + 4.0 * standard_error * round_trip_ms);
+        let rationale = "the time without loss + RTT x the expected number of extra rounds for retransmissions";
+        claims.add(WITH_LOSS, variant, (time_ms, "ms"), tolerance, rationale);
     }
+
+    /// Returns the loss of [`LOST_FILE`] on the second page, and the random loss on all later ones.
+    fn losses(&self, variant: &str) -> Vec<Fault> {
+        let lose_file = |page| {
+            let sent = page_start(page) + (self.arrival(variant, LOST_FILE) - ROUND_TRIP / 2);
+            let every_packet = packet_loss(SERVER, "browser", 1_000_000);
+            Fault::new(
+                sent.as_millis(),
+                Some(TRANSMISSION_TIME.as_millis() as u64),
+                every_packet,
+            )
+        };
+
+        let mut faults = vec![lose_file(1)];
+        if self.loss_percent > 0.0 {
+            let some_packets = packet_loss(SERVER, "browser", (self.loss_percent * 10_000.0).round() as u32);
+            faults.push(Fault::new(page_start(2).as_millis(), None, some_packets));
+
+            // The slides compare the third pages, which would be unfair if only one of them lost a packet.
+            faults.push(lose_file(2));
+        }
+        faults
+    }
+}
+
+/// Returns the probability of each number of successes in `trials` independent trials.
+fn binomial_probabilities(trials: usize, chance: f64) -> Vec<f64> {
+    let mut probabilities = vec![(1.0 - chance).powi(trials as i32)];
+    for successes in 0..trials {
+        let combinations = (trials - successes) as f64 / (successes + 1) as f64;
+        probabilities.push(probabilities[successes] * combinations * chance / (1.0 - chance));
+    }
+    probabilities
 }
 
 type Sim = components::LessonSim<HeadOfLine, RunLog>;
 
-/// The observations recorded during a run.
+/// The time from the start of a page until each of its files arrived.
+type Arrivals = Vec<Duration>;
+
 #[derive(Default)]
 struct RunLog {
-    /// The start time of the first page.
-    started: ScenarioTime,
-    /// The timings of the first page, whose resources are dynamic.
-    page: Vec<ResourceTiming>,
-    /// The number of response packets sent so far. Any packet that is more than half full is assumed to be a response
-    /// packet.
-    sent: Arc<AtomicU32>,
-    /// The number of response packets of one page.
-    packets: Option<u32>,
-    /// The delay of each response relative to the baseline, on the pages with loss.
-    delays: Vec<Duration>,
+    without_loss: Arrivals,
+    with_one_loss: Arrivals,
+    with_random_loss: Vec<Arrivals>,
+}
+
+/// Returns the time until the last file of each page arrived.
+fn load_times(pages: &[Arrivals]) -> impl Iterator<Item = Duration> {
+    pages.iter().filter_map(|arrivals| arrivals.iter().max()).copied()
 }
 
 describe_model!(HeadOfLine, "head-of-line");
 
 impl LessonModel for HeadOfLine {
-    fn bounds(&self) -> Vec<ParameterBound> {
-        let round_trip_ms = 2.0 * self.latency_ms as f64;
-        // The HTTP/1.1 connections must not queue for the link.
-        let line_ms = (round_trip_ms + self.work_ms) / f64::from(self.connections.max(1));
+    fn derived_values(&self) -> Vec<DerivedValue> {
         vec![
-            ("line_ms", 0.0..=line_ms.min(200.0)),
-            ("tick_ms", 1.0..=(self.latency_ms / 4) as f64),
+            ("round_trip_ms", decimal_millis(ROUND_TRIP)),
+            ("transmission_ms", decimal_millis(TRANSMISSION_TIME)),
+            ("lost_file", LOST_FILE.into()),
+            ("lossy_pages", LOSSY_PAGES.into()),
         ]
     }
 
-    fn derived_values(&self) -> Vec<DerivedValue> {
-        vec![(
-            "bytes",
-            f64::from(self.packet_bytes - PACKET_OVERHEAD_BYTES) * f64::from(self.packets),
-        )]
-    }
-
     fn add_predictions(&self, claims: &mut Predictions) {
-        for LessonVariant { name, .. } in self.variants() {
-            let rationale = match *name {
-                HTTP_1 => "2 RTT + ceil(n / c) (RTT + work + b)",
-                HTTP_2 => "2 RTT + RTT + work + n b",
-                _ => "RTT + RTT + work + n b",
-            };
-            claims.add(
-                PAGE_LOAD_TIME,
-                name,
-                (self.page_s(name), "s"),
-                Relative(0.15),
-                rationale,
-            );
-
-            let packets = f64::from(self.resources * self.packets);
-            claims.add(
-                PACKETS,
-                name,
-                (packets, ""),
-                Relative(0.1),
-                "resources per page x packets per resource",
-            );
-
-            let (blocked, deviation) = self.blocked_fraction(name);
-            // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
-            let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
-            let rationale = match *name {
-                HTTP_2 => {
-                    "a response is blocked if any packet up to its last one is lost, including those of other responses"
-                }
-                _ => "a response is blocked only if one of its own packets is lost",
-            };
-            claims.add(BLOCKED, name, (100.0 * blocked, "%"), tolerance, rationale);
+        for variant in self.variants().iter().map(|variant| variant.name) {
+            let time_ms = decimal_millis(self.arrival(variant, self.files));
+            let rationale = "ceil(files / requests in flight) x RTT + the transmission times";
+            claims.add(WITHOUT_LOSS, variant, (time_ms, "ms"), Relative(0.01), rationale);
+            self.predict_time_with_loss(claims, variant);
         }
-    }
 
-    fn faults(&self) -> Vec<Fault> {
-        let kind = packet_loss("server", "browser", (self.loss_percent * 10_000.0).round() as u32);
-        vec![Fault::new((self.loss_from_s() * 1000.0) as u64, None, kind)]
+        let from_lost_file = (self.files - LOST_FILE + 1).into();
+        let rationale = "TCP delivers in order, so all later files wait for the lost one";
+        claims.add_exact(DELAYED_FILES, HTTP_2, from_lost_file, rationale);
+        claims.add_exact(DELAYED_FILES, HTTP_3, 1, "QUIC orders each file separately");
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(
-            self,
-            setup,
-            self.tick_ms,
-            self.duration_s(setup.variant),
-            self.latency_ms,
-        )
-        .host("server", Sim::server)
-        .host("browser", Sim::browser)
-        .run(Sim::measure, |sim| vec![sim.waterfall(), sim.loss_summary()])
+        let mut setup = setup.clone();
+        setup.faults.extend(self.losses(setup.variant));
+
+        let version = self.version(setup.variant);
+        let duration_s = page_start(FIRST_LOSSY_PAGE + LOSSY_PAGES).as_secs_f64();
+        let latency_ms = ROUND_TRIP.as_millis() as u64 / 2;
+        Sim::deploy(self, &setup, TICK_MS, duration_s, latency_ms)
+            .host(SERVER, move |_, host| serve(host, version))
+            .host("browser", Sim::browser)
+            .run(Sim::measure, Sim::evidence)
     }
 }
 
 impl Sim {
-    fn page_config(&self) -> PageConfig {
-        let protocol = match self.variant {
-            HTTP_1 => HttpVersion::Http1(self.params.connections),
-            HTTP_2 => HttpVersion::Http2,
-            _ => HttpVersion::Http3,
-        };
-
-        // Only packets that are more than half full count as response packets.
-        let response_packets = self.log().sent.clone();
-        let half_full_bytes = usize::from(self.params.packet_bytes / 2);
-        let on_packet_sent = Arc::new(move |length| {
-            if length > half_full_bytes {
-                response_packets.fetch_add(1, Ordering::Relaxed);
-            }
-        });
-
-        PageConfig {
-            protocol,
-            max_packet_bytes: self.params.packet_bytes,
-            packets_per_resource: self.params.packets,
-            on_packet_sent,
-        }
-    }
-
-    /// Generates dynamic resources and sends them over the shared link one at a time.
-    async fn server(self: Rc<Self>, host: Host) {
-        let work = span_from_millis(self.params.work_ms);
-        let transmission = span_from_millis(self.params.line_ms);
-        let task_host = host.clone();
-        let link = Rc::new(FifoQueue::for_link());
-
-        serve(host, self.page_config(), move |path| {
-            let host = task_host.clone();
-            let link = link.clone();
-            async move {
-                if path.starts_with(DYNAMIC_PATH) {
-                    host.sleep(work).await;
-                    link.work(&host, transmission).await;
-                }
-            }
-        })
-        .await;
-    }
-
     async fn browser(self: Rc<Self>, host: Host) {
-        // Incomplete pages are not logged.
-        let _ = self.browse(&host).await;
+        let log = self.browse(&host).await.expect("both transports repair every loss");
+        *self.log() = log;
         std::future::pending().await
     }
 
-    /// Loads the first page, the baseline pages, and then the pages with packet loss.
-    async fn browse(&self, host: &Host) -> io::Result<()> {
-        let paths = |prefix: &str| {
-            (0..self.params.resources)
-                .map(|number| format!("{prefix}/{number}"))
-                .collect::<Rc<[String]>>()
+    async fn browse(&self, host: &Host) -> io::Result<RunLog> {
+        let browser = Browser::open(host, self.params.version(self.variant)).await?;
+        let load = async |index, class| {
+            sleep_until(host, page_start(index)).await;
+            browser.load(self.params.files, class).await
         };
 
-        self.log().started = host.scenario_time();
-        let mut browser = Browser::open(host, "server", self.page_config()).await?;
-        let page = browser.load(paths(DYNAMIC_PATH)).await?;
-        self.log().page = page;
-
-        // Only the last baseline page's timings and packet count are kept.
-        let mut baseline = Vec::new();
-        for _ in 0..BASELINE_PAGES {
-            self.log().sent.store(0, Ordering::Relaxed);
-            baseline = browser.load(paths(STATIC_PATH)).await?;
-            let mut log = self.log();
-            log.packets = Some(log.sent.load(Ordering::Relaxed));
+        let mut log = RunLog {
+            without_loss: load(0, "no loss").await?,
+            with_one_loss: load(1, "one lost packet").await?,
+            with_random_loss: Vec::new(),
+        };
+        // This page is no random sample, so it is only drawn.
+        load(2, "example of random loss").await?;
+        for index in 0..LOSSY_PAGES {
+            let arrivals = load(FIRST_LOSSY_PAGE + index, "random loss").await?;
+            log.with_random_loss.push(arrivals);
         }
-
-        let loss_start = time_from_secs(self.params.loss_from_s());
-        sleep_until(host, loss_start + Duration::from_nanos(1)).await;
-        for _ in 0..self.params.pages {
-            let page = browser.load(paths(STATIC_PATH)).await?;
-            for (resource, without_loss) in page.iter().zip(&baseline) {
-                let delay = resource.latency().saturating_sub(without_loss.latency());
-                self.log().delays.push(delay);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the delays of the blocked responses.
-    fn blocked_delays(&self) -> Vec<Duration> {
-        let one_way = Duration::from_millis(self.params.latency_ms);
-        self.log()
-            .delays
-            .iter()
-            .copied()
-            .filter(|delay| *delay >= one_way)
-            .collect()
+        Ok(log)
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let blocked = self.blocked_delays().len();
         let log = self.log();
-        let load_time = log.page.iter().map(|resource| resource.received - log.started).max();
+        let without_loss_ms = mean_ms(load_times(std::slice::from_ref(&log.without_loss)));
+
+        let arrivals = log.with_one_loss.iter().zip(&log.without_loss);
+        let delayed = arrivals.filter(|(with_loss, without_loss)| **with_loss >= **without_loss + ROUND_TRIP / 2);
 
         vec![
-            Measurement::new(PAGE_LOAD_TIME, secs_or_nan(load_time)),
-            Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
-            Measurement::new(BLOCKED, percent(blocked, log.delays.len())),
+            Measurement::new(WITHOUT_LOSS, without_loss_ms),
+            Measurement::new(WITH_LOSS, mean_ms(load_times(&log.with_random_loss))),
+            Measurement::new(DELAYED_FILES, delayed.count() as f64),
         ]
     }
 
-    /// Builds a browser-style waterfall of the first page.
-    fn waterfall(&self) -> EvidenceTable {
-        let header = ["file", "requested at", "received at", "duration"];
-        let mut table = EvidenceTable::new("browser waterfall of the first page (selected files), in ms", &header);
+    fn evidence(&self) -> Vec<EvidenceTable> {
+        let header = ["network", "loads", "fastest", "average", "slowest"];
+        let mut table = EvidenceTable::new("page load times, in ms", &header);
 
         let log = self.log();
-        for (number, resource) in (1..).zip(&log.page) {
-            let is_selected = number % 6 == 1 || number == log.page.len();
-            if !is_selected {
-                continue;
-            }
-
-            let requested_ms = (resource.requested - log.started).as_millis();
-            let received_ms = (resource.received - log.started).as_millis();
-            let duration_ms = resource.latency().as_millis();
-            table.push_cells(&[&number, &requested_ms, &received_ms, &duration_ms]);
+        for (network, pages) in [
+            ("without loss", std::slice::from_ref(&log.without_loss)),
+            ("with random loss", &log.with_random_loss),
+        ] {
+            let fastest = percentile_ms(load_times(pages), 0.0);
+            let average = mean_ms(load_times(pages)).round();
+            let slowest = percentile_ms(load_times(pages), 1.0);
+            table.push_cells(&[&network, &pages.len(), &fastest, &average, &slowest]);
         }
-        table
-    }
-
-    /// Builds a summary of the pages with packet loss.
-    fn loss_summary(&self) -> EvidenceTable {
-        let mut table = EvidenceTable::new(
-            "pages with packet loss: files delayed relative to the baseline",
-            &["", "total"],
-        );
-        table.push_cells(&[&"files", &self.log().delays.len()]);
-        table.push_cells(&[&"delayed files", &self.blocked_delays().len()]);
-        table.push_cells(&[&"median delay, ms", &percentile_ms(self.blocked_delays(), 0.5)]);
-        table.push_cells(&[&"maximum delay, ms", &percentile_ms(self.blocked_delays(), 1.0)]);
-        table
+        vec![table]
     }
 }

@@ -34,20 +34,17 @@ const MAX_STREAMS: u32 = 1 << 10;
 /// A congestion window, in bytes, that is too large to fill.
 const CONGESTION_WINDOW: u64 = 1 << 30;
 
-/// A callback that receives the length of each datagram that an endpoint sends.
-pub type DatagramCallback = Arc<dyn Fn(usize) + Send + Sync>;
-
 /// Creates a server endpoint whose datagrams are at most `mtu` bytes long.
 ///
 /// # Errors
 /// Returns an error if the socket cannot be bound; see [`Host::bind_datagram_socket`].
-pub fn bind_server(host: &Host, protocol: &[u8], mtu: u16, on_sent: DatagramCallback) -> io::Result<QuicEndpoint> {
+pub fn bind_server(host: &Host, protocol: &[u8], mtu: u16) -> io::Result<QuicEndpoint> {
     let mut crypto = tls::server_config(None);
     crypto.alpn_protocols = vec![protocol.to_vec()];
 
     let mut config = ServerConfig::new(Arc::new(QuicServerCrypto(Arc::new(crypto))), Arc::new(NoTokens));
     config.transport_config(transport_config(mtu)).migration(false);
-    endpoint(host, Some(PORT), Some(config), on_sent)
+    endpoint(host, Some(PORT), Some(config))
 }
 
 /// Connects to a server.
@@ -63,17 +60,12 @@ pub async fn connect(host: &Host, to: HostId, protocol: &[u8], mtu: u16) -> io::
     config.transport_config(transport_config(mtu));
     config.initial_dst_cid_provider(Arc::new(move || random_cid(&rng_host)));
 
-    endpoint(host, None, None, Arc::new(|_| ()))?
+    endpoint(host, None, None)?
         .connect(config, (to, PORT), tls::SERVER_NAME)
         .await
 }
 
-fn endpoint(
-    host: &Host,
-    port: Option<u16>,
-    server: Option<ServerConfig>,
-    on_sent: DatagramCallback,
-) -> io::Result<QuicEndpoint> {
+fn endpoint(host: &Host, port: Option<u16>, server: Option<ServerConfig>) -> io::Result<QuicEndpoint> {
     let random_key = || {
         let mut bytes = [0; 32];
         host.random_bytes(&mut bytes);
@@ -85,7 +77,7 @@ fn endpoint(
     config.cid_generator(move || Box::new(CidGenerator(rng_host.clone())));
 
     let state_machine = quinn_proto::Endpoint::new(Arc::new(config), server.map(Arc::new), true, Some(random_key()));
-    QuicEndpoint::bind(host, port, state_machine, on_sent)
+    QuicEndpoint::bind(host, port, state_machine)
 }
 
 fn transport_config(mtu: u16) -> Arc<TransportConfig> {

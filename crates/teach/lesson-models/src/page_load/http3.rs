@@ -1,84 +1,50 @@
 //! HTTP/3 using h3, over QUIC.
 
-use super::{PageConfig, prepare_resource};
+use super::{FileServer, PACKET_BYTES, SERVER};
+use crate::simulation_helpers::host_id;
 use crate::{quic, tls};
-use hyper::body::{Buf, Bytes};
+use bytes::{BufMut, BytesMut};
+use hyper::body::Bytes;
 use hyper::{Request, Response};
-use schism_sim::host::{Host, SimStateAccess};
-use std::future::Future;
+use schism_sim::host::Host;
 use std::io;
+use std::rc::Rc;
 
 /// The ALPN protocol ID.
 const ALPN_ID: &[u8] = b"h3";
 
-/// Serves resources forever.
-pub(crate) async fn serve<F>(host: Host, page_config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
-where
-    F: Future<Output = ()> + 'static,
-{
-    let sent = page_config.on_packet_sent.clone();
-    let endpoint =
-        quic::bind_server(&host, ALPN_ID, page_config.max_packet_bytes, sent).expect("the HTTPS port is free");
-
+/// Serves files forever.
+pub(super) async fn serve(server: Rc<FileServer>) {
+    let endpoint = quic::bind_server(&server.host, ALPN_ID, PACKET_BYTES).expect("the HTTPS port is free");
     loop {
         let connection = endpoint.accept().await;
-        let task_host = host.clone();
-        let page_config = page_config.clone();
-        let ready = ready.clone();
-        host.spawn(async move {
-            // A client disconnect is not a server error.
-            if connection.established().await.is_ok() {
-                serve_connection(task_host, connection, page_config, ready).await;
-            }
-        });
+        server.host.spawn(serve_connection(server.clone(), connection));
     }
 }
 
-/// Serves one connection until its client disconnects.
-async fn serve_connection<F>(
-    host: Host,
-    connection: quic::QuicConnection,
-    page_config: PageConfig,
-    ready: impl Fn(String) -> F + Clone + 'static,
-) where
-    F: Future<Output = ()> + 'static,
-{
+/// Serves one connection until its client disconnects, which is not a server error.
+async fn serve_connection(server: Rc<FileServer>, connection: quic::QuicConnection) {
+    if connection.established().await.is_err() {
+        return;
+    }
     // GREASE uses the operating system's entropy, which would make runs nondeterministic.
-    let Ok(mut requests) = h3::server::builder()
-        .send_grease(false)
-        .build::<_, Bytes>(connection)
-        .await
-    else {
+    let Ok(mut requests) = h3::server::builder().send_grease(false).build(connection).await else {
         return;
     };
 
     while let Ok(Some(request)) = requests.accept().await {
-        let task_host = host.clone();
-        let ready = ready.clone();
-        let chunk = page_config.chunk();
-        let packets = page_config.packets_per_resource;
-        host.spawn(async move {
-            let Ok((request, mut stream)) = request.resolve_request().await else {
-                return;
-            };
-            prepare_resource(&task_host, &request, &ready).await;
-
-            // A client disconnect is not a server error.
-            let _ = send_resource(&mut stream, &chunk, packets).await;
-        });
+        server.host.spawn(respond(server.clone(), request));
     }
 }
 
-/// Sends a response whose body is `packets` copies of `chunk`.
-async fn send_resource(
-    stream: &mut h3::server::RequestStream<impl h3::quic::SendStream<Bytes>, Bytes>,
-    chunk: &Bytes,
-    packets: u32,
+async fn respond(
+    server: Rc<FileServer>,
+    request: h3::server::RequestResolver<quic::QuicConnection, Bytes>,
 ) -> Result<(), h3::error::StreamError> {
+    let (request, mut stream) = request.resolve_request().await?;
+    let file = server.transmit(request.uri().path()).await;
     stream.send_response(Response::new(())).await?;
-    for _ in 0..packets {
-        stream.send_data(chunk.clone()).await?;
-    }
+    stream.send_data(file).await?;
     stream.finish().await
 }
 
@@ -91,9 +57,8 @@ impl Http3Connection {
     ///
     /// # Errors
     /// Returns an error if the server is unreachable.
-    pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http3Connection> {
-        let to = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
-        let connection = quic::connect(host, to, ALPN_ID, page_config.max_packet_bytes).await?;
+    pub(crate) async fn open(host: &Host) -> io::Result<Http3Connection> {
+        let connection = quic::connect(host, host_id(host, SERVER), ALPN_ID, PACKET_BYTES).await?;
 
         let (mut driver, requests) = h3::client::builder()
             .send_grease(false)
@@ -107,21 +72,21 @@ impl Http3Connection {
         Ok(Http3Connection(requests))
     }
 
-    /// Fetches a resource and returns its length.
+    /// Fetches a file.
     ///
     /// # Errors
     /// Returns an error if the connection closes first.
-    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<Bytes> {
         let uri = format!("https://{}{path}", tls::SERVER_NAME);
         let request = Request::get(uri).body(()).map_err(io::Error::other)?;
         let mut stream = self.0.send_request(request).await.map_err(io::Error::other)?;
         stream.finish().await.map_err(io::Error::other)?;
 
         stream.recv_response().await.map_err(io::Error::other)?;
-        let mut length = 0;
+        let mut file = BytesMut::new();
         while let Some(chunk) = stream.recv_data().await.map_err(io::Error::other)? {
-            length += chunk.remaining();
+            file.put(chunk);
         }
-        Ok(length)
+        Ok(file.freeze())
     }
 }

@@ -1,144 +1,85 @@
 //! HTTP/1.1 and HTTP/2 using hyper, with TLS over a simulated byte stream.
 
-use super::packetized_stream::PacketizedStream;
-use super::{HttpVersion, PORT, PageConfig, prepare_resource};
+use super::{FileServer, HttpVersion, SERVER};
 use crate::http::HostExecutor;
 use crate::tls;
-use http_body_util::{BodyExt, Empty};
-use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use http_body_util::{BodyExt, Empty, Full};
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use schism_sim::host::Host;
 use schism_sim::network::stream::Stream;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 
+/// The port of the server.
+const PORT: u16 = 443;
 /// A flow-control window, in bytes, that is larger than any page.
 const WINDOW: u32 = 1 << 24;
 
-/// A resource's body as a sequence of chunks, which lets hyper interleave concurrent responses.
-struct ChunkedBody {
-    chunk: Bytes,
-    remaining: u32,
-}
+const HTTP_1_ALPN_ID: &[u8] = b"http/1.1";
+const HTTP_2_ALPN_ID: &[u8] = b"h2";
 
-impl Body for ChunkedBody {
-    type Data = Bytes;
-    type Error = !;
-
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, !>>> {
-        if self.remaining == 0 {
-            return Poll::Ready(None);
-        }
-        self.remaining -= 1;
-        Poll::Ready(Some(Ok(Frame::data(self.chunk.clone()))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.remaining == 0
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.chunk.len() as u64 * u64::from(self.remaining))
-    }
-}
-
-fn alpn_id(protocol: HttpVersion) -> Vec<u8> {
-    if protocol == HttpVersion::Http2 {
-        b"h2".to_vec()
-    } else {
-        b"http/1.1".to_vec()
-    }
-}
-
-/// Serves resources forever.
-pub(crate) async fn serve<F>(host: Host, page_config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
-where
-    F: Future<Output = ()> + 'static,
-{
+/// Serves files forever.
+pub(super) async fn serve(server: Rc<FileServer>, version: HttpVersion) {
     let mut config = tls::server_config(None);
-    config.alpn_protocols = vec![alpn_id(page_config.protocol)];
+    config.alpn_protocols = vec![HTTP_2_ALPN_ID.to_vec(), HTTP_1_ALPN_ID.to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let listener = host.listen(PORT).expect("the HTTPS port is free");
+    let listener = server.host.listen(PORT).expect("the HTTPS port is free");
 
     loop {
         let stream = listener.accept().await;
-        let packets = PacketizedStream::new(stream, page_config.max_packet_bytes, page_config.on_packet_sent.clone());
-
-        let acceptor = acceptor.clone();
-        let task_host = host.clone();
-        let page_config = page_config.clone();
-        let ready = ready.clone();
-        host.spawn(async move {
-            // A client disconnect is not a server error.
-            if let Ok(stream) = acceptor.accept(packets).await {
-                serve_connection(task_host, stream, page_config, ready).await;
-            }
-        });
+        let connection = serve_connection(server.clone(), acceptor.clone(), stream, version);
+        server.host.spawn(connection);
     }
 }
 
-/// Serves one connection until its client disconnects.
-async fn serve_connection<F>(
-    host: Host,
-    stream: server::TlsStream<PacketizedStream>,
-    page_config: PageConfig,
-    ready: impl Fn(String) -> F + Clone + 'static,
-) where
-    F: Future<Output = ()> + 'static,
-{
-    let protocol = page_config.protocol;
-    let task_host = host.clone();
+/// Serves one connection until its client disconnects, which is not a server error.
+async fn serve_connection(server: Rc<FileServer>, acceptor: TlsAcceptor, stream: Stream, version: HttpVersion) {
+    let Ok(stream) = acceptor.accept(stream).await else {
+        return;
+    };
+
+    let executor = HostExecutor(server.host.clone());
     let service = service_fn(move |request: Request<Incoming>| {
-        let preparation = prepare_resource(&task_host, &request, &ready);
-        let chunk = page_config.chunk();
-        let remaining = page_config.packets_per_resource;
+        let server = server.clone();
         async move {
-            preparation.await;
-            Ok::<_, !>(Response::new(ChunkedBody { chunk, remaining }))
+            let file = server.transmit(request.uri().path()).await;
+            Ok::<_, !>(Response::new(Full::new(file)))
         }
     });
 
     // The `Date` header would expose the real time.
-    if protocol == HttpVersion::Http2 {
-        let mut builder = hyper::server::conn::http2::Builder::new(HostExecutor(host));
-        let _ = builder
+    if version == HttpVersion::Http2 {
+        let _ = hyper::server::conn::http2::Builder::new(executor)
             .auto_date_header(false)
             .serve_connection(TokioIo::new(stream), service)
             .await;
     } else {
-        let mut builder = hyper::server::conn::http1::Builder::new();
-        let _ = builder
+        let _ = hyper::server::conn::http1::Builder::new()
             .auto_date_header(false)
             .serve_connection(TokioIo::new(stream), service)
             .await;
     }
 }
 
-async fn connect(
-    host: &Host,
-    server: &str,
-    page_config: &PageConfig,
-) -> io::Result<TokioIo<client::TlsStream<PacketizedStream>>> {
+async fn connect(host: &Host, alpn_id: &[u8]) -> io::Result<TokioIo<client::TlsStream<Stream>>> {
     let mut config = tls::client_config();
-    config.alpn_protocols = vec![alpn_id(page_config.protocol)];
+    config.alpn_protocols = vec![alpn_id.to_vec()];
 
-    let stream: Stream = host.connect(server, PORT).await?;
-    let packets = PacketizedStream::new(stream, page_config.max_packet_bytes, Arc::new(|_| ()));
+    let stream = host.connect(SERVER, PORT).await?;
     let connector = TlsConnector::from(Arc::new(config));
-    let encrypted = connector.connect(tls::server_name(), packets).await?;
+    let encrypted = connector.connect(tls::server_name(), stream).await?;
     Ok(TokioIo::new(encrypted))
 }
 
-async fn read_body_length(response: Response<Incoming>) -> io::Result<usize> {
+async fn read_body(response: Response<Incoming>) -> io::Result<Bytes> {
     let body = response.into_body().collect().await.map_err(io::Error::other)?;
-    Ok(body.to_bytes().len())
+    Ok(body.to_bytes())
 }
 
 /// An HTTP/1.1 client connection.
@@ -149,8 +90,8 @@ impl Http1Connection {
     ///
     /// # Errors
     /// Returns an error if the server is unreachable.
-    pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http1Connection> {
-        let stream = connect(host, server, page_config).await?;
+    pub(crate) async fn open(host: &Host) -> io::Result<Http1Connection> {
+        let stream = connect(host, HTTP_1_ALPN_ID).await?;
         let (requests, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
         host.spawn(async move {
             // Connection errors are reported through the requests.
@@ -159,18 +100,18 @@ impl Http1Connection {
         Ok(Http1Connection(requests))
     }
 
-    /// Fetches a resource and returns its length.
+    /// Fetches a file.
     ///
     /// # Errors
     /// Returns an error if the connection closes first.
-    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<Bytes> {
         self.0.ready().await.map_err(io::Error::other)?;
         let request = Request::get(path)
             .header("host", tls::SERVER_NAME)
             .body(Empty::new())
             .map_err(io::Error::other)?;
         let response = self.0.send_request(request).await.map_err(io::Error::other)?;
-        read_body_length(response).await
+        read_body(response).await
     }
 }
 
@@ -183,8 +124,8 @@ impl Http2Connection {
     ///
     /// # Errors
     /// Returns an error if the server is unreachable.
-    pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http2Connection> {
-        let stream = connect(host, server, page_config).await?;
+    pub(crate) async fn open(host: &Host) -> io::Result<Http2Connection> {
+        let stream = connect(host, HTTP_2_ALPN_ID).await?;
         let mut builder = http2::Builder::new(HostExecutor(host.clone()));
         builder
             .initial_stream_window_size(WINDOW)
@@ -198,15 +139,15 @@ impl Http2Connection {
         Ok(Http2Connection(requests))
     }
 
-    /// Fetches a resource and returns its length.
+    /// Fetches a file.
     ///
     /// # Errors
     /// Returns an error if the connection closes first.
-    pub(crate) async fn get(&mut self, path: &str) -> io::Result<usize> {
+    pub(crate) async fn get(&mut self, path: &str) -> io::Result<Bytes> {
         self.0.ready().await.map_err(io::Error::other)?;
         let uri = format!("https://{}{path}", tls::SERVER_NAME);
         let request = Request::get(uri).body(Empty::new()).map_err(io::Error::other)?;
         let response = self.0.send_request(request).await.map_err(io::Error::other)?;
-        read_body_length(response).await
+        read_body(response).await
     }
 }

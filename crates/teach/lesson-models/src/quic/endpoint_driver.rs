@@ -27,8 +27,6 @@ pub struct QuicEndpoint(Rc<SharedEndpoint>);
 
 struct SharedEndpoint {
     socket: DatagramSocket,
-    /// The callback for each datagram that is sent.
-    on_sent: super::DatagramCallback,
     state: RefCell<EndpointState>,
     /// Notified when a task writes to a stream or otherwise produces data to send.
     changed: Notify,
@@ -79,12 +77,7 @@ impl QuicEndpoint {
     ///
     /// # Errors
     /// Returns an error if the socket cannot be bound; see [`Host::bind_datagram_socket`].
-    pub(super) fn bind(
-        host: &Host,
-        port: Option<u16>,
-        proto: quinn_proto::Endpoint,
-        on_sent: super::DatagramCallback,
-    ) -> io::Result<QuicEndpoint> {
+    pub(super) fn bind(host: &Host, port: Option<u16>, proto: quinn_proto::Endpoint) -> io::Result<QuicEndpoint> {
         let state = EndpointState {
             proto,
             connections: BTreeMap::new(),
@@ -94,7 +87,6 @@ impl QuicEndpoint {
         let socket = host.bind_datagram_socket(port)?;
         let shared = Rc::new(SharedEndpoint {
             socket,
-            on_sent,
             state: RefCell::new(state),
             changed: Notify::new(),
         });
@@ -226,7 +218,6 @@ impl SharedEndpoint {
     }
 
     fn send(&self, transmit: &Transmit, bytes: &[u8]) {
-        (self.on_sent)(transmit.size);
         let SocketAddr::V4(to) = transmit.destination else {
             unreachable!("quinn was given only IPv4 addresses")
         };
