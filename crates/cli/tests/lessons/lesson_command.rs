@@ -97,7 +97,11 @@ fn invalid_arguments_report_allowed_values() {
             exit::USAGE,
             "expected 1 to 64",
         ),
-        ("lesson retry-storm --html page.html", exit::USAGE, "--reveal"),
+        (
+            "lesson retry-storm --html page.html --student ada",
+            exit::USAGE,
+            "cannot be used with",
+        ),
         (
             "lesson retry-storm --ask 1",
             exit::USAGE,
@@ -111,15 +115,28 @@ fn invalid_arguments_report_allowed_values() {
 }
 
 #[test]
-fn lesson_is_written_as_slides_or_else_as_charts() {
+fn lesson_is_written_as_a_story_or_as_slides() {
     let dir = TestDir::new();
-    for (arguments, expected) in [
-        ("retry-storm --reveal", "claims hold"),
-        ("raft-figure-8", "text of the slide"),
-        ("split-brain --reveal", "text of the slide"),
-    ] {
-        dir.run_expecting(exit::OK, &format!("lesson {arguments} --seed 7 --html page.html"));
-        let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
-        assert!(page.contains(expected), "{arguments}");
+    for (option, entry) in [("--html", "#lesson/offline.mjs"), ("--slides", "#slides/main.mjs")] {
+        let write = || {
+            dir.run_expecting(exit::OK, &format!("lesson raft-election {option} page.html"));
+            std::fs::read_to_string(dir.path("page.html")).unwrap()
+        };
+        let page = write();
+        assert!(page.contains(&format!("import \"{entry}\"")), "{option}");
+        assert!(page == write(), "{option} is not deterministic");
     }
+}
+
+#[test]
+fn related_lessons_are_printed_and_must_exist() {
+    let dir = TestDir::new();
+    let text = include_str!("../../../teach/lessons/lessons/one-request.toml");
+    let output = dir.run_expecting(exit::OK, "lesson one-request --reveal");
+    let (_, related) = output.out.split_once("See also:").unwrap();
+    assert!(related.contains("lesson tcp-states"), "{related}");
+
+    dir.write("mine.toml", &text.replace("\"tcp-states\"", "\"tcp-state\""));
+    let output = dir.run_expecting(exit::BAD_INPUT, "lesson mine.toml");
+    assert!(output.err.contains("did you mean `tcp-states`?"), "{}", output.err);
 }

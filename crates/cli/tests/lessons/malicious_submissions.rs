@@ -52,5 +52,6 @@ fn html_does_not_overwrite_a_submission_or_lesson() {
     );
 
     dir.assert_overwrite_is_refused("lesson grade . --html ada.json");
-    dir.assert_overwrite_is_refused("lesson mine.toml --reveal --html mine.toml");
+    dir.assert_overwrite_is_refused("lesson mine.toml --html mine.toml");
+    dir.assert_overwrite_is_refused("lesson mine.toml --slides mine.toml");
 }

@@ -6,6 +6,7 @@ import path from "node:path";
 import { test } from "node:test";
 import { encodeShareLink } from "../../../teach/playground/page/share_link.mjs";
 import { servePlayground, setUpPlayground, testWithEngine, visit, waitUntil } from "./browser.mjs";
+import { RUN_TIMEOUT_MS, walkSteps } from "./lesson_steps.mjs";
 import { pagesDir } from "./pages.mjs";
 
 const fixture = setUpPlayground();
@@ -93,6 +94,25 @@ async function assertDiagramsAreReadable(page, times) {
   }
 }
 
+/** Runs in the page of a lesson, and describes what a reader cannot see without scrolling. */
+function findStepDefects(tolerance) {
+  const { step, position } = /** @type {HTMLElement} */ (document.querySelector(".story")).dataset;
+  const defects = [];
+
+  for (const selector of ["html", ".step", ".stage"]) {
+    const { scrollHeight, clientHeight } = document.querySelector(selector);
+    const hiddenHeight = scrollHeight - clientHeight;
+    if (hiddenHeight > tolerance) defects.push(`${hiddenHeight} px of ${selector} are hidden`);
+  }
+  if (document.documentElement.scrollWidth > document.documentElement.clientWidth) defects.push("the page is too wide");
+
+  const hasPicture = document.querySelector(".stage svg")?.checkVisibility();
+  const repeatsPicture = step === "answer" || step === "takeaway";
+  if (!hasPicture && !repeatsPicture) defects.push("it has no picture");
+
+  return defects.map((defect) => `step ${Number(position) + 1} (${step}): ${defect}`);
+}
+
 async function open(t, engine, screen, hash) {
   const { page, context } = await fixture.visit(engine, { ...SCREENS[screen], hash });
   t.after(() => context.close());
@@ -138,36 +158,26 @@ for (const screen of Object.keys(SCREENS)) {
     },
   );
 
-  testWithEngine("wasm", `each step of the first lesson is beside its picture on a ${screen}`, async (engine, t) => {
-    const page = await open(t, engine, screen, "#lesson=raft-intro");
-    const firstQuestion = 8;
-    for (let step = 1; step <= firstQuestion; step++) {
-      await saveScreenshot(page, `intro-${step}`);
-      await assertShareScreen(page, page.locator(".step, .player"), page.locator(".pictures svg"));
-      await page.getByRole("button", { name: "Next" }).click();
+  testWithEngine("wasm", `every step of every lesson fits on a ${screen}`, async (engine, t) => {
+    const page = await open(t, engine, screen, "#lessons");
+    const hashes = await page.locator("ol.lessons a").evaluateAll((links) => links.map((link) => link.hash));
+    assert.ok(hashes.length > 0);
+
+    const defects = [];
+    for (const hash of hashes) {
+      const name = hash.replace("#lesson=", "");
+      await page.goto(fixture.addressOf(engine) + hash);
+      await page.waitForSelector('.story[data-position="0"]', { timeout: RUN_TIMEOUT_MS });
+
+      for await (const kind of walkSteps(page)) {
+        if (kind === "comparison") await saveScreenshot(page, `lesson-${name}`);
+        const found = await page.evaluate(findStepDefects, TOLERANCE);
+        defects.push(...found.map((defect) => `${name}, ${defect}`));
+      }
     }
+    assert.deepEqual(defects, []);
   });
 }
-
-test("every lesson opens with a short step beside its picture or evidence on a projector", async (t) => {
-  const page = await open(t, "native", "projector", "#lessons");
-  const lessons = await page
-    .locator("ol.lessons a")
-    .evaluateAll((links) => links.map((link) => [link.getAttribute("href"), link.textContent]));
-  assert.ok(lessons.length > 0);
-
-  for (const [hash, title] of lessons) {
-    await page.goto(fixture.addressOf("native") + hash);
-    await page.getByRole("heading", { name: title }).waitFor({ timeout: 120_000 });
-    const picture = page.locator(".stage :is(svg, tbody tr):visible").first();
-    await picture.waitFor();
-
-    await saveScreenshot(page, hash.replace("#lesson=", "lesson-"));
-    await assertShareScreen(page, page.locator(".step, .player"), picture);
-    const text = await page.locator(".step").innerText();
-    assert.ok(text.split(/\s+/).length <= 60, text);
-  }
-});
 
 test("the game's buttons and results stay on the projector with 100 players", async (t) => {
   const server = await servePlayground("--class", "--address", "127.0.0.1");

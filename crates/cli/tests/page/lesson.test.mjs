@@ -5,26 +5,38 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
+import { isCorrect } from "#lesson/answers.mjs";
+import { sliderToValue, valueToSlider } from "#lesson/fields.mjs";
+import { formatMicros } from "#viewer/waterfall.mjs";
 import {
   buildLessonRequest,
   isLessonHash,
   parseCaseHash,
   parseLessonHash,
-  sliderToValue,
   toCaseHash,
   toLessonHash,
-  valueToSlider,
 } from "../../../teach/playground/page/lesson_url.mjs";
 import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
-import { answerQuestions, NEXT_BUTTON, readResults, skipIntroduction } from "./lesson_steps.mjs";
+import { advanceTo, answerQuestions, NEXT_BUTTON, RUN_TIMEOUT_MS, waitForResults, walkSteps } from "./lesson_steps.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
 const fixture = setUpPlayground();
 after(() => fs.rmSync(scratch, { recursive: true }));
 
-const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, ...options });
-/** Valid answers to two lessons. */
-const GUESSES = { "retry-storm": ["50", /^A\)/, /^A\)/], "latency-not-bandwidth": ["50", /^A\)/] };
+const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, reducedMotion: "reduce", ...options });
+const stepText = (page) => page.locator(".step").innerText();
+
+/** The correct answers to retry-storm. */
+const SOLUTION = ["0", /A retry budget/, /After random delays/];
+
+/** Runs the `lesson` command, and returns its lines of JSON. */
+function runCommand(...options) {
+  const { stdout } = spawnSync(schismBinary, ["lesson", ...options, "--format", "json"], { encoding: "utf8" });
+  return stdout
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+}
 
 test("lesson and case parameters round-trip through the URL fragment", () => {
   assert.ok(isLessonHash("#lessons"));
@@ -64,104 +76,143 @@ test("slider positions and values round-trip on linear and logarithmic scales", 
   assert.ok(sliderToValue("ms", 1000) === 100_000);
 });
 
-testWithEngine(
-  "wasm",
-  "a student predicts, sees the results, and saves an answer that grading accepts",
-  async (engine) => {
-    const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
-    assert.match(await page.locator("main").innerText(), /A service receives/);
-    assert.ok((await page.locator(".many svg").count()) >= 6, "the evidence is drawn");
-    // No results are shown, and nothing runs, until every question is answered.
-    assert.equal(await page.locator("#outcome").isVisible(), false);
-    assert.doesNotMatch(await page.locator("main").innerText(), /trigger, not the cause|metastable/);
-    await skipIntroduction(page);
-    await page.click(NEXT_BUTTON);
-    assert.match(await page.locator("[role=alert]").innerText(), /this question first/);
-    await answerQuestions(page, ["150"]);
-    assert.match(await page.locator("[role=alert]").innerText(), /100/);
+test("durations are formatted with readable units", () => {
+  assert.deepEqual([0, 250, 5_000, 989_123, 4_000_000].map(formatMicros), ["0 ms", "0.25 ms", "5 ms", "989 ms", "4 s"]);
+});
 
-    // A reload keeps both unfinished answers and the results.
-    await answerQuestions(page, ["0", /A retry budget/]);
-    await page.reload();
-    await page.getByText("Question 3").waitFor({ timeout: 60_000 });
-    await answerQuestions(page, [/After random delays/]);
-    const results = await readResults(page);
-    assert.match(results, /^Results: 3 of 3 correct\s+Save ada-retry-storm.json\s+Your teacher does not have/);
-    await page.reload();
-    assert.equal(await readResults(page), results);
+testWithEngine("wasm", "a student must answer, and then saves a file that grading accepts", async (engine) => {
+  const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
+  await advanceTo(page, "question");
+  assert.equal(await page.getByRole("button", { name: "Skip the questions" }).count(), 0);
+  await page.click(NEXT_BUTTON);
+  assert.match(await page.getByRole("alert").innerText(), /this question first/);
+  await answerQuestions(page, ["150"]);
+  assert.match(await page.getByRole("alert").innerText(), /100/);
 
-    const [, letters] = /--answer 0,(\w,\w)/.exec(results);
-    await page.click("#claims summary");
-    assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you predicted 0\.0 %/);
-    const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
-    assert.equal(download.suggestedFilename(), "ada-retry-storm.json");
-    const dir = fs.mkdtempSync(path.join(scratch, `${engine}-`));
-    const saved = path.join(dir, download.suggestedFilename());
-    await download.saveAs(saved);
-    const graded = spawnSync(schismBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
-    const [grade] = graded.stdout
-      .trim()
-      .split("\n")
-      .map((line) => JSON.parse(line));
-    assert.equal(grade.state, "ok", graded.stdout + graded.stderr);
-    assert.equal(grade.student, "ada", graded.stdout + graded.stderr);
-    assert.equal(grade.score, 3, graded.stdout + graded.stderr);
-    assert.equal(grade.max_score, 3, graded.stdout + graded.stderr);
-    // The command writes an identical file for the same answer.
-    const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
-    spawnSync(schismBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
-    assert.equal(fs.readFileSync(path.join(cliDir, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
-    assert.deepEqual(errors, []);
-    const foreign = (url) =>
-      !url.startsWith(fixture.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
-    assert.deepEqual(requests.filter(foreign), []);
+  // A reload keeps both unfinished answers and the results.
+  await answerQuestions(page, SOLUTION.slice(0, -1));
+  await page.reload();
+  await page.getByText(`Question ${SOLUTION.length}`).waitFor({ timeout: RUN_TIMEOUT_MS });
+  await answerQuestions(page, SOLUTION.slice(-1));
+  await waitForResults(page);
+  const results = await stepText(page);
+  assert.match(results, /^Results: 3 of 3 correct\s+Your teacher does not have/);
+  await page.reload();
+  await waitForResults(page);
+  assert.equal(await stepText(page), results);
+
+  await advanceTo(page, "takeaway");
+  assert.equal(await page.getByRole("button", { name: "Start again" }).count(), 0);
+  const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
+  const saved = path.join(fs.mkdtempSync(path.join(scratch, `${engine}-`)), download.suggestedFilename());
+  await download.saveAs(saved);
+  const [{ file, state, student, score }] = runCommand("grade", path.dirname(saved));
+  assert.deepEqual([path.basename(file), state, student, score], ["ada-retry-storm.json", "ok", "ada", 3]);
+
+  // The command writes an identical file for the same answers.
+  const submission = fs.readFileSync(saved, "utf8");
+  const commandDir = fs.mkdtempSync(path.join(scratch, "command-"));
+  runCommand("retry-storm", "--student", "ada", "--answer", JSON.parse(submission).answer.join(), "--out", commandDir);
+  assert.equal(fs.readFileSync(path.join(commandDir, "ada-retry-storm.json"), "utf8"), submission);
+
+  assert.deepEqual(errors, []);
+  const { origin } = new URL(fixture.addressOf(engine));
+  assert.deepEqual(
+    requests.filter((url) => !url.startsWith(origin) && !url.startsWith("data:")),
+    [],
+  );
+  await context.close();
+});
+
+testWithEngine("wasm", "without an ID, the page grades and explains as the command does", async (engine) => {
+  const verdicts = new Set();
+  for (const lesson of ["retry-storm", "raft-replication"]) {
+    const { page, context } = await open(engine, `#lesson=${lesson}`);
+    const shown = [];
+    for await (const kind of walkSteps(page)) {
+      if (kind === "answer") shown.push((await stepText(page)).replaceAll(/\s+/g, " "));
+    }
+
+    const [{ questions }] = runCommand(lesson, "--seed", "7");
+    const answers = questions.map(({ choices }) => (choices.length ? "A" : "50"));
+    const { grades, score } = runCommand(lesson, "--seed", "7", "--answer", answers.join()).at(-1);
+    assert.equal(shown.length, grades.length);
+    for (const [index, { is_correct, explanation }] of grades.entries()) {
+      const verdict = is_correct ? "correct" : "incorrect";
+      const text = shown.find((step) => step.startsWith(`Your answer to question ${index + 1} is ${verdict}`));
+      assert.ok(text?.includes(explanation.replaceAll(/\s+/g, " ")), `${lesson}, question ${index + 1}: ${shown}`);
+      verdicts.add(verdict);
+    }
+    assert.match(await stepText(page), new RegExp(`${score} of ${grades.length} correct`));
     await context.close();
-  },
-);
+  }
+  assert.equal(verdicts.size, 2, "the answers should include a correct and an incorrect one");
+});
+
+test("a number is correct exactly within the range that the engine accepts", () => {
+  const accepted = /** @type {const} */ ({ kind: "range", min: 1.5, max: 3 });
+  const solution = { accepted, text: "", explanation: "", reasons: [] };
+  assert.deepEqual(
+    ["1.4", "1.5", "3", "3.1"].map((answer) => isCorrect(solution, answer)),
+    [false, true, true, false],
+  );
+});
+
+testWithEngine("native", "a reader can skip the questions, follow a link, and start again", async (engine) => {
+  const { page, context, errors } = await open(engine, "#lesson=one-request");
+  await advanceTo(page, "question");
+  await page.getByRole("button", { name: "Skip the questions" }).click();
+  await waitForResults(page);
+  const kinds = await Array.fromAsync(walkSteps(page));
+  assert.deepEqual([...new Set(kinds)], ["slide", "comparison", "takeaway"]);
+
+  await page.locator(".related a").first().click();
+  await page.waitForSelector('.story[data-position="0"]', { timeout: RUN_TIMEOUT_MS });
+  assert.doesNotMatch(page.url(), /one-request/);
+  await page.goBack();
+  await page.getByRole("button", { name: "Start again" }).click({ timeout: RUN_TIMEOUT_MS });
+  await advanceTo(page, "question");
+  assert.deepEqual(errors, []);
+  await context.close();
+});
 
 testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel screen", async (engine) => {
   const { page, context, errors } = await open(engine, "#lesson=retry-storm", {
-    viewport: { width: 390, height: 844 },
+    viewport: { width: 390, height: 664 },
   });
-  const focused = () =>
-    page.evaluate(() => {
-      const { tagName, type, name } = /** @type {HTMLInputElement} */ (document.activeElement);
-      return [tagName, type, name].join(" ");
-    });
-  const tabTo = async (prefix) => {
-    for (let press = 0; press < 60; press += 1) {
-      await page.keyboard.press("Tab");
-      if ((await focused()).startsWith(prefix)) return;
-    }
-    assert.fail(`the keyboard does not reach ${prefix}`);
-  };
-  await skipIntroduction(page, () => page.keyboard.press("ArrowRight"));
-  await tabTo("INPUT range");
+  await advanceTo(page, "question", () => page.keyboard.press("ArrowRight"));
+  await page.keyboard.press("Tab");
   await page.keyboard.press("Home");
   assert.equal(await page.getByRole("spinbutton").inputValue(), "0");
   assert.equal(await page.getByRole("slider").getAttribute("aria-valuetext"), "0 %");
-  const chosen = () => page.evaluate(() => document.activeElement.closest("label").textContent);
-  for (const [question, right] of [
-    ["question-1", "A retry budget"],
-    ["question-2", "After random delays"],
-  ]) {
+
+  const focusedChoice = () => page.evaluate(() => document.activeElement.closest("label").textContent);
+  for (const solution of SOLUTION.slice(1)) {
     await page.keyboard.press("PageDown");
-    await tabTo(`INPUT radio ${question}`);
-    for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) {
+    await page.keyboard.press("Tab");
+    for (let press = 0; press < 4 && !(await focusedChoice()).match(solution); press += 1) {
       await page.keyboard.press("ArrowDown");
     }
     await page.keyboard.press("Space");
   }
   await page.keyboard.press("Enter");
-  await readResults(page);
-  assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the results receive the focus");
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
+  await waitForResults(page);
+  assert.equal(await page.evaluate(() => document.activeElement.className), "step", "the results receive the focus");
+
+  await advanceTo(page, "takeaway", () => page.keyboard.press("ArrowRight"));
+  assert.match(await stepText(page), /3 of 3 correct/);
   assert.equal(await page.locator("#handin").count(), 0, "there is no answer file without a student ID");
-  const overflow = await page.evaluate(
-    () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
-  );
-  assert.equal(overflow, 0, "no horizontal overflow");
   assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test("a slide plays when the story reaches it, and not when the reader goes back", async () => {
+  const { page, context } = await open("native", "#lesson=retry-storm", { reducedMotion: "no-preference" });
+  const playLabel = () => page.textContent(".story #play");
+  await page.click(NEXT_BUTTON);
+  assert.equal(await playLabel(), "Pause");
+  await page.click(".story #back");
+  assert.equal(await playLabel(), "Play");
   await context.close();
 });
 
@@ -176,7 +227,7 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
     await page.waitForFunction((id) => document.activeElement.id === id, id, { timeout: 60_000 });
   };
   assert.equal(await clock(), "30 of 30 minutes left.");
-  assert.equal(await page.locator("#fix, .moral, .requests").count(), 0, "the solution is hidden");
+  assert.equal(await page.locator("#fix, .moral, .life").count(), 0, "the solution is hidden");
   assert.equal(await page.locator("#cause button").count(), 0, "the cause cannot be chosen before requesting evidence");
   await after("finds-2", () => page.getByRole("button", { name: /line|before it is sent/ }).click());
   assert.match(await page.locator("#finds-2").textContent(), /^\d+(\.\d+)? m?s, in the queue for a pooled connection/);
@@ -185,8 +236,8 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
     await page.keyboard.press("Enter");
   });
   assert.equal(await clock(), "10 of 30 minutes left.");
-  await page.getByRole("button", { name: "Slowest" }).click();
-  assert.match(await page.locator(".life").innerText(), /waits for a pooled connection/);
+  const traces = await page.locator(".life").allInnerTexts();
+  assert.match(traces.join(), /The slowest failed request.*pooled connection.*The median successful request/s);
   await after("finds-1", () => page.getByRole("button", { name: /long does the database/ }).click());
   assert.ok(
     await page.getByRole("button", { name: /write audit records/ }).isDisabled(),
@@ -223,23 +274,15 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
 
 testWithEngine("native", "the lesson list links to every lesson and to the playground", async (engine) => {
   const { page, context, errors } = await open(engine, "#lessons");
-  const listed = spawnSync(schismBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" })
-    .stdout.trim()
-    .split("\n");
-  const titles = listed
-    .map((line) => JSON.parse(line))
-    .filter(({ kind }) => kind === "lesson")
-    .map(({ title }) => title);
+  const listed = runCommand("list");
+  const titles = listed.filter(({ kind }) => kind === "lesson").map(({ title }) => title);
   assert.deepEqual(await page.locator("ol.lessons a").allTextContents(), titles);
-  const cases = listed
-    .map((line) => JSON.parse(line))
-    .filter(({ kind }) => kind === "case")
-    .map(({ title }) => title);
+  const cases = listed.filter(({ kind }) => kind === "case").map(({ title }) => title);
   assert.ok(cases.length > 0);
   assert.deepEqual(await page.locator(".cases a").allTextContents(), cases);
   await page.locator("ol.lessons a").last().click();
-  await page.locator("form.predict").waitFor({ timeout: 60_000 });
-  assert.equal(await page.locator("main h2").textContent(), titles.at(-1));
+  await page.locator(".story").waitFor({ timeout: 60_000 });
+  assert.equal(await page.locator("main h1").textContent(), titles.at(-1));
   await page.getByRole("link", { name: "Playground" }).click();
   await waitUntil(
     page,
@@ -251,26 +294,9 @@ testWithEngine("native", "the lesson list links to every lesson and to the playg
   await context.close();
 });
 
-test("a lesson about topology shows its diagrams before the questions", async () => {
-  const { page, context, errors } = await open("native", "#lesson=five-data-centres", {
-    viewport: { width: 390, height: 844 },
-  });
-  const diagrams = page.locator(".diagrams svg");
-  await diagrams.nth(2).waitFor();
-  const labels = await diagrams.evaluateAll((all) => all.map(({ ariaLabel }) => ariaLabel.match(/\d+ ms/g)));
-  assert.deepEqual(
-    labels.map((delays) => [...new Set(delays)]),
-    [["15 ms"], ["15 ms", "45 ms"], ["15 ms", "45 ms", "75 ms", "115 ms"]],
-  );
-  assert.deepEqual(await accessibilityViolations(page, ".diagrams"), []);
-  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
-  assert.deepEqual(errors, []);
-  await context.close();
-});
-
-test("radio buttons are aligned with their labels, and an approximate answer is reported as within tolerance", async () => {
-  const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
-  await answerQuestions(page, ["4800"]);
+test("radio buttons are aligned with their labels", async () => {
+  const { page, context } = await open("native", "#lesson=raft-election");
+  await advanceTo(page, "question");
   const offsets = await page.locator(".choice").evaluateAll((all) =>
     all.map(({ firstChild: radio, lastChild: label }) => {
       const text = document.createRange();
@@ -285,18 +311,17 @@ test("radio buttons are aligned with their labels, and an approximate answer is 
     offsets.every((offset) => Math.abs(offset) <= 2),
     `${offsets}`,
   );
-  await answerQuestions(page, [/^A\)/]);
-  await readResults(page);
-  assert.match(
-    await page.locator("#outcome").innerText(),
-    /you answered 4800 ms, which is within tolerance\. The answer is/,
-  );
   await context.close();
 });
 
 test("a student ID selects individual runs, and an ID that is not a valid file name is rejected", async () => {
-  const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
-  const evidence = () => page.locator(".chart").first().innerText();
+  const { page, context } = await open("native", "#lesson=retry-storm");
+  const evidence = async () => {
+    await page.getByRole("button", { name: "Details" }).click();
+    const tables = await page.getByRole("table").allInnerTexts();
+    await page.keyboard.press("Escape");
+    return tables.join();
+  };
   const before = await evidence();
   await page.fill("#student", "s1234");
   await page.getByRole("button", { name: "Use this ID" }).click();
@@ -308,13 +333,19 @@ test("a student ID selects individual runs, and an ID that is not a valid file n
   await context.close();
 });
 
-test("a lesson's runs can be stopped and restarted", async () => {
-  const { page, context } = await open("wasm", "#lesson=retry-storm");
-  await answerQuestions(page, GUESSES["retry-storm"]);
-  await page.getByRole("button", { name: "Stop" }).click();
-  await page.getByText("Stopped.").waitFor();
-  await page.click(NEXT_BUTTON);
-  await readResults(page);
+testWithEngine("wasm", "the run after the last question can be cancelled and repeated", async (engine) => {
+  const { page, context } = await open(engine, "#lesson=retry-storm&seed=8");
+  await answerQuestions(page, SOLUTION.slice(0, -1));
+  await page.getByRole("radio").first().check();
+  // Both clicks are in one task, so the run cannot finish between them.
+  await page.locator(NEXT_BUTTON).evaluate((run) => {
+    run.dispatchEvent(new MouseEvent("click"));
+    document.querySelector(".running:not([hidden]) button").dispatchEvent(new MouseEvent("click"));
+  });
+  assert.equal(await page.locator(".run-status > :visible").count(), 0);
+
+  await page.getByRole("button", { name: "Run", exact: true }).click();
+  await waitForResults(page);
   await context.close();
 });
 
@@ -326,37 +357,37 @@ test("a response for a previous page is ignored", async () => {
   });
   await page.locator("ol.lessons").waitFor();
   await page.waitForLoadState("networkidle");
-  assert.equal(await page.locator("form.predict").count(), 0);
+  assert.equal(await page.locator(".story").count(), 0);
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-test("lessons meet WCAG AA in both themes and at both widths, before and after answering", async () => {
+test("each kind of step, the details and the list meet WCAG AA in both themes and at both widths", async () => {
   const check = async (page, where) => {
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       assert.deepEqual(await accessibilityViolations(page), [], `${where}, ${colorScheme}`);
     }
   };
+
   for (const width of [1280, 390]) {
-    const options = { viewport: { width, height: 844 } };
-    for (const lesson of ["retry-storm", "latency-not-bandwidth"]) {
-      const { page, context } = await open("native", `#lesson=${lesson}&student=ada`, options);
-      await skipIntroduction(page);
-      await check(page, `${lesson} before, ${width}`);
-      await answerQuestions(page, GUESSES[lesson]);
-      await readResults(page);
-      await page.evaluate(() => {
-        for (const item of document.querySelectorAll("details")) item.open = true;
-      });
-      await check(page, `${lesson} after, ${width}`);
-      const overflow = await page.evaluate(
-        () => document.documentElement.scrollWidth > document.documentElement.clientWidth,
-      );
-      assert.ok(!overflow, `no horizontal overflow at ${width}`);
-      await context.close();
+    const options = { viewport: { width, height: 720 } };
+    const { page, context } = await open("native", "#lesson=retry-storm&student=ada", options);
+    const checked = new Set();
+    for await (const kind of walkSteps(page)) {
+      if (checked.has(kind)) continue;
+      checked.add(kind);
+      await check(page, `${kind}, ${width}`);
+      if (kind !== "question" && kind !== "takeaway") continue;
+
+      await page.getByRole("button", { name: "Details" }).click();
+      await page.locator("dialog details").evaluateAll((all) => all.map((item) => item.setAttribute("open", "")));
+      await check(page, `details of the ${kind}, ${width}`);
+      await page.getByRole("button", { name: "Close" }).click();
     }
-    const { page, context } = await open("native", "#lessons", options);
+
+    await page.getByRole("link", { name: "Lessons" }).click();
+    await page.locator("ol.lessons").waitFor();
     await check(page, `list, ${width}`);
     await context.close();
   }

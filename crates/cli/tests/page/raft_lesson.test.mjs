@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeSlides } from "#slides/presentation.mjs";
 import { accessibilityViolations, setUpPlayground, testWithEngine } from "./browser.mjs";
-import { answerQuestions, readResults } from "./lesson_steps.mjs";
+import { advanceTo, answerQuestions, waitForResults } from "./lesson_steps.mjs";
 import { decodePageData } from "./pages.mjs";
 
 const fixture = setUpPlayground();
@@ -68,13 +68,17 @@ for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
     const { page, context, errors } = await fixture.visit(engine, { hash: `#lesson=${name}`, ...PROJECTOR });
     await answerQuestions(page, answers);
 
-    assert.match(await readResults(page), new RegExp(`${answers.length} of ${answers.length} correct`));
+    await waitForResults(page);
     assert.match(await page.locator(".step").innerText(), /Answer: /);
-    assert.deepEqual(await accessibilityViolations(page, ".steps"), []);
+    assert.deepEqual(await accessibilityViolations(page, ".story"), []);
 
     const steps = await stepToEnd(page);
     assert.match(steps, laterStep);
     assert.doesNotMatch(steps, /Violation/);
+
+    await page.getByRole("button", { name: "Lesson" }).click();
+    await advanceTo(page, "takeaway");
+    assert.match(await page.locator(".step").innerText(), new RegExp(`${answers.length} of ${answers.length} correct`));
     assert.deepEqual(errors, []);
     await context.close();
   });
@@ -84,7 +88,7 @@ test("the Raft view shows the run of the current slide", async () => {
   const { page, context } = await fixture.visit("native", { hash: "#lesson=raft-figure-8", ...PROJECTOR });
   const [, answers] = LESSONS["raft-figure-8"];
   await answerQuestions(page, answers);
-  await readResults(page);
+  await waitForResults(page);
 
   const buggyRun = page.locator("figcaption", { hasText: "Another implementation" });
   while (!(await buggyRun.isVisible())) await page.getByRole("button", { name: "Next" }).click();

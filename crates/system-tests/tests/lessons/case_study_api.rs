@@ -45,10 +45,8 @@ fn case_is_solved_step_by_step() {
     let mut request = json!({"request": "case", "case": "service-is-slow", "seed": "7", "requested_evidence": [6]});
     let response = send(&request);
     assert_eq!(response["used"], 10);
-    assert!(
-        response["requests"]["spans"]["rows"].as_array().unwrap().len() > 1000,
-        "the response includes request traces"
-    );
+    let traced = response["requests"]["rows"].as_array().unwrap();
+    assert_eq!(traced.len(), 2, "a failed and a successful request are traced");
     assert!(response["inquiries"][5]["finds"].is_string());
     assert!(response["inquiries"][0]["finds"].is_null());
 

@@ -1,5 +1,6 @@
 //! Tests of the playground's requests about lessons.
 
+use crate::ENGINE;
 use crate::requests::{error_message, send};
 use schism_lesson_models::raft_script::classroom_systems;
 use schism_lessons::lessons::case_study::all_cases;
@@ -8,8 +9,10 @@ use schism_lessons::lessons::lesson_text::student_seed;
 use schism_lessons::lessons::question::{AnswerChoice, find_choice_letter};
 use schism_lessons::lessons::{builtin_lessons, find_lesson};
 use schism_lessons::report::student_submission::Submission;
+use schism_playground::engine::{EngineRequest, RequestMonitor, RunProgress};
 use schism_run::System;
 use serde_json::{Value, json};
+use std::cell::RefCell;
 
 /// `schism-playground` has its own list of the names, because it does not contain the systems.
 #[test]
@@ -56,7 +59,7 @@ fn solutions_are_not_revealed_before_answering() {
             );
         }
 
-        for key in ["is_correct", "claims", "explanation", "takeaway"] {
+        for key in ["accepted", "claims", "explanation", "takeaway"] {
             assert!(!text.contains(&format!("\"{key}\":")), "{}: {key}", lesson_file.name);
         }
     }
@@ -97,9 +100,58 @@ fn wrong_answer_without_student_id_yields_no_points_and_no_submission() {
 }
 
 #[test]
+fn solutions_accept_exactly_the_answers_that_score() {
+    let results = send(&json!({"request": "results", "lesson": "pool-exhaustion"}));
+    let range = &results["solutions"][0]["accepted"];
+    let letter = &results["solutions"][1]["accepted"]["letters"][0];
+    let max = range["max"].as_f64().unwrap();
+
+    for (number, score) in [(max, 2), (max + 0.01, 1)] {
+        let answer = json!([number.to_string(), letter]);
+        let graded = send(&json!({"request": "answer", "lesson": "pool-exhaustion", "answer": answer}));
+        assert_eq!(graded["score"], score, "{answer}");
+    }
+}
+
+#[test]
+fn changed_parameter_gives_another_run_without_solutions() {
+    let original = send(&json!({"request": "results", "lesson": "retry-storm"}));
+    let slider = &original["sliders"][0];
+    let set = json!({slider["parameter"].as_str().unwrap(): slider["min"]});
+    let changed = send(&json!({"request": "results", "lesson": "retry-storm", "set": set}));
+
+    assert_eq!(changed["sliders"][0]["value"], slider["min"]);
+    assert_ne!(changed["digest"], original["digest"]);
+    assert_eq!(changed["solutions"], json!([]));
+}
+
+#[test]
+fn cancelled_request_reports_the_runs_so_far_and_stops() {
+    let request = json!({"request": "results", "lesson": "retry-storm"});
+    let request = EngineRequest::parse(request.to_string()).unwrap();
+    let reports = RefCell::new(Vec::new());
+    let monitor = RequestMonitor {
+        should_continue: &|| reports.borrow().len() < 2,
+        on_progress: &|progress| reports.borrow_mut().push(progress),
+    };
+
+    let response: Value = serde_json::from_str(&ENGINE.handle_monitored(&request, monitor)).unwrap();
+
+    assert_eq!(response["kind"], "refused");
+    let total = find_lesson("retry-storm").unwrap().model.variants().len();
+    assert_eq!(*reports.borrow(), [0, 1].map(|done| RunProgress { done, total }));
+}
+
+#[test]
 fn invalid_lesson_requests_return_error_messages() {
     assert!(error_message(json!({"request": "lesson", "lesson": "retry-strom"})).contains("retry-storm"));
     assert!(error_message(json!({"request": "lesson", "lesson": "retry-storm", "student": "../ada"})).contains("64"));
+
+    // A student's results need answers.
+    let unanswered = json!({"request": "results", "lesson": "retry-storm", "student": "ada"});
+    assert!(error_message(unanswered).contains("unknown field `student`"));
+    let misspelled = json!({"request": "results", "lesson": "retry-storm", "set": {"stal_s": 1}});
+    assert!(error_message(misspelled).contains("stall_s"));
 
     let both = json!({"request": "lesson", "lesson": "retry-storm", "student": "ada", "seed": 1});
     assert!(error_message(both).contains("one of the two"));

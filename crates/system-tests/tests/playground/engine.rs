@@ -4,7 +4,7 @@ use crate::ENGINE;
 use crate::requests::{error_message, send};
 use schism_faults::kinds::FaultKind;
 use schism_kv::{DUAL_PRIMARY, RAFT};
-use schism_playground::engine::EngineRequest;
+use schism_playground::engine::{EngineRequest, RequestMonitor};
 use schism_report::compare::compare;
 use schism_report::event_format::first_difference;
 use schism_run::{RunOptions, generate};
@@ -192,7 +192,11 @@ fn cancelled_run_stops_at_next_step() {
     };
 
     let request = EngineRequest::parse(request.to_string()).unwrap();
-    let response = ENGINE.handle_cancellable(&request, &should_continue);
+    let monitor = RequestMonitor {
+        should_continue: &should_continue,
+        on_progress: &|_| (),
+    };
+    let response = ENGINE.handle_monitored(&request, monitor);
     assert!(response.contains("\"refused\""), "{response}");
     assert!(response.contains("stopped"), "{response}");
     assert_eq!(steps.get(), 100);

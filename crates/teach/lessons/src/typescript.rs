@@ -4,8 +4,7 @@ use crate::lessons::lesson_slides::CheckedLessonSlide;
 use crate::lessons::network_run::NetworkRunData;
 use crate::playground::ClassroomRequest;
 use crate::playground::case_study_api::CaseResponse;
-use crate::playground::lesson_api::{AnswerResponse, LessonList, LessonRequest, LessonResponse};
-use crate::report::lesson_view::LessonRunsView;
+use crate::playground::lesson_api::{AnswerResponse, LessonList, LessonRequest, RecordedLesson};
 use schism_report::slides::CheckedSlide;
 use schism_typescript::{Declarations, Foreign};
 
@@ -17,8 +16,7 @@ fn declarations_are_up_to_date() {
         .with::<AnswerResponse>()
         .with::<CaseResponse>()
         .with::<LessonList>()
-        .with::<LessonResponse>()
-        .with::<LessonRunsView>()
+        .with::<RecordedLesson>()
         .with::<NetworkRunData>()
         .with_flattened::<CheckedLessonSlide, Foreign<CheckedSlide>>()
         .assert_up_to_date("lessons");

@@ -1,10 +1,10 @@
 // The page of a diagnostic case. The student gathers evidence within a time budget, names the cause, and runs a fix.
 // Progress is stored in the URL, and the engine reveals only the results of steps that the student has taken.
 
-import { renderRequestChart } from "#report/request_chart.mjs";
+import { renderBullets, renderChoice, renderParagraphs } from "#lesson/text.mjs";
 import { choiceLetter } from "#slides/presentation.mjs";
 import { buildElement } from "#viewer/elements.mjs";
-import { renderBullets, renderChoice, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
+import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
 import { toCaseHash } from "./lesson_url.mjs";
 
 /** @import { CaseResponse, InquiryView } from "#json" */
@@ -133,17 +133,12 @@ function renderInquiry(
 }
 
 /** @param {CaseResponse["requests"]} requests */
-function renderRequestSection({ spans, until_us }) {
-  return buildElement(
-    "section",
-    {},
-    buildElement("h3", {}, "Trace one request"),
-    renderRequestChartHelp(),
-    renderRequestChart(
-      { name: "This case", description: "what each request was doing, and for how long", spans },
-      until_us,
-    ),
-  );
+function renderRequestSection(requests) {
+  const waterfalls = decodeRequests(requests).map((request) => {
+    const name = request.served ? "The median successful request" : "The slowest failed request";
+    return buildElement("div", { class: "life" }, renderWaterfall(request, name));
+  });
+  return buildElement("section", {}, buildElement("h3", {}, "Traced requests"), waterfalls);
 }
 
 /**

@@ -1,5 +1,6 @@
 // Clients for the two engines, with one interface: a local server, or WebAssembly in a web worker.
 
+/** @import { ProgressListener } from "#lesson/types.d.ts" */
 /** @import { Engine, Refusal } from "./types/engine.d.ts" */
 
 /** The mean delay before a request is repeated, in ms. A class that opens one link at once overfills the server's queue. */
@@ -29,15 +30,16 @@ export function createNativeEngine(onCompiling) {
   /** @type {Set<AbortController>} */
   const awaitingCompiler = new Set();
   return {
-    async request(request) {
+    async request(request, onProgress) {
       const cancel = new AbortController();
       inFlight.add(cancel);
       try {
-        const headers = { "content-type": "application/json" };
+        const accept = onProgress ? "application/x-ndjson" : "application/json";
+        const headers = { "content-type": "application/json", accept };
         const body = JSON.stringify(request);
         while (true) {
           const response = await fetch("ask", { method: "POST", headers, body, signal: cancel.signal });
-          const reply = await response.json();
+          const reply = await readReply(response, onProgress);
           if (response.status === STATUS_COMPILING) {
             awaitingCompiler.add(cancel);
             onCompiling(true);
@@ -60,6 +62,26 @@ export function createNativeEngine(onCompiling) {
 }
 
 /**
+ * Reads a body in which lines of progress may precede the engine's response, and returns that response.
+ * @param {Response} response
+ * @param {ProgressListener} [onProgress]
+ */
+async function readReply(response, onProgress) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let unfinished = "";
+  while (true) {
+    const { done, value } = await reader.read();
+    if (done) return JSON.parse(unfinished);
+
+    const [first, ...others] = value.split("\n");
+    const lines = [unfinished + first, ...others];
+    // Only the response lacks a line break.
+    unfinished = lines.pop();
+    for (const line of lines) onProgress(JSON.parse(line));
+  }
+}
+
+/**
  * Returns an engine that sends requests to a web worker, one at a time. After `stop`, the next request starts a new
  * worker.
  * @param {() => Worker} [start]
@@ -68,7 +90,7 @@ export function createNativeEngine(onCompiling) {
 export function createWasmEngine(start = () => new Worker("worker.mjs", { type: "module" })) {
   /** @type {Worker | undefined} */
   let worker;
-  /** @type {{ resolve(json: string): void, reject(error: Error): void }[]} */
+  /** @type {{ resolve(json: string): void, reject(error: Error): void, onProgress?: ProgressListener }[]} */
   let pending = [];
   /** @param {Error} error */
   const terminate = (error) => {
@@ -84,6 +106,10 @@ export function createWasmEngine(start = () => new Worker("worker.mjs", { type: 
     worker = start();
     // The worker responds in request order.
     worker.onmessage = ({ data }) => {
+      if (data.progress) {
+        pending[0].onProgress?.(data.progress);
+        return;
+      }
       const { resolve, reject } = pending.shift();
       if (data.error) reject(new Error(data.error));
       else resolve(data.answer);
@@ -91,10 +117,10 @@ export function createWasmEngine(start = () => new Worker("worker.mjs", { type: 
     worker.onerror = (event) => terminate(new Error(event.message || "cannot start the engine"));
   };
   return {
-    async request(request) {
+    async request(request, onProgress) {
       if (!worker) startWorker();
       const answer = await new Promise((resolve, reject) => {
-        pending.push({ resolve, reject });
+        pending.push({ resolve, reject, onProgress });
         worker.postMessage(JSON.stringify(request));
       });
       return JSON.parse(answer);

@@ -1,33 +1,33 @@
-// The lesson pages: background, evidence, the student's prediction, and then the results. `#lessons` lists the lessons
-// and `#lesson=retry-storm` opens one. `&student=ID` derives the seed from an ID and enables the answer file.
+// The lesson pages of the playground. `#lessons` lists the lessons and `#lesson=retry-storm` opens one as a story.
+// `&student=ID` derives the seed from an ID and enables the answer file, and `&set.NAME=VALUE` moves a slider.
 // `#case=NAME` opens a case.
 
+import { StoredProgress } from "#lesson/progress.mjs";
+import { Story } from "#lesson/story.mjs";
+import { renderParagraphs } from "#lesson/text.mjs";
 import { decodeSlides } from "#slides/presentation.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { formatCount } from "#viewer/format.mjs";
 import { renderCase } from "./case.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import { throwIfRefused } from "./engine.mjs";
-import { renderLessonForm } from "./lesson_form.mjs";
-import { LessonProgress } from "./lesson_progress.mjs";
-import { renderResults } from "./lesson_results.mjs";
-import { closeRaftView } from "./lesson_slides.mjs";
-import { renderParagraphs } from "./lesson_text.mjs";
 import {
   buildLessonRequest,
   isLessonHash,
   parseCaseHash,
+  parseChanges,
   parseLessonHash,
   toCaseHash,
   toLessonHash,
+  withChanges,
 } from "./lesson_url.mjs";
 
 /** @import { LessonList, LessonRequest, LessonResponse } from "#json" */
-/** @import { Slide } from "#slides/types.d.ts" */
+/** @import { StoryHost } from "#lesson/types.d.ts" */
 /** @import { CaseProgress, Engine } from "./types/engine.d.ts" */
 
 const LESSONS_INTRODUCTION =
-  "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation.";
+  "Each lesson shows an incident. Predict the outcome, watch the simulation, and compare the failure with its fix.";
 const CASES_INTRODUCTION =
   "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it.";
 
@@ -40,6 +40,8 @@ let main;
  * @type {string}
  */
 let currentHash;
+/** @type {Story | undefined} */
+let story;
 
 /**
  * Replaces the playground with the lesson pages. `engineLocation` describes where `lessonEngine` runs.
@@ -49,27 +51,29 @@ let currentHash;
 export async function startLessons(lessonEngine, engineLocation) {
   engine = lessonEngine;
   main = buildElement("main", { class: "lesson", id: "lesson" });
-  const listLink = buildElement("a", { href: "#lessons" }, "All lessons");
-  const playgroundLink = buildElement("a", { href: "#" }, "Playground");
   const header = buildElement(
     "header",
     {},
     buildElement("h1", {}, "schism lessons"),
-    buildElement("nav", { "aria-label": "Site navigation" }, listLink, " \u00b7 ", playgroundLink),
-    setUpCopyButton(buildElement("button"), () => location.hash.replace(/&student=[^&]*/, "")),
+    renderCopyButton(),
     buildElement("p", { class: "faint" }, `Simulations run ${engineLocation}. No data is sent elsewhere.`),
   );
 
   document.body.replaceChildren(
     buildElement("a", { class: "skip", href: "#lesson", onclick: skipToLesson }, "Skip to the lesson"),
+    document.getElementById("site-header"),
     header,
     main,
   );
 
-  await Promise.all(["page/waterfall.css", "report/charts.css", "lesson.css"].map(loadStylesheet));
+  await Promise.all(["page/waterfall.css", "lesson/story.css", "lesson.css"].map(loadStylesheet));
   addEventListener("hashchange", () => isLessonHash(location.hash) && render());
   await render();
 }
+
+/** Renders the button that copies a link to the page, without the student's ID. */
+const renderCopyButton = () =>
+  setUpCopyButton(buildElement("button"), () => location.hash.replace(/&student=[^&]*/, ""));
 
 /**
  * Handles the skip link without changing the URL fragment, which identifies the lesson.
@@ -92,7 +96,7 @@ async function render() {
   const params = parseLessonHash(location.hash);
   const progress = parseCaseHash(location.hash);
   currentHash = hash;
-  closeRaftView();
+  story?.close();
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
   if (!main.hasAttribute("aria-busy")) {
@@ -108,7 +112,10 @@ async function render() {
       const lesson = throwIfRefused(await engine.request(buildLessonRequest(params, "lesson")));
       const slides = await decodeSlides(lesson.presentation);
       if (currentHash !== hash) return;
-      renderLesson(params, lesson, slides);
+      document.title = `${lesson.title}: a lesson`;
+      story = new Story(lesson, slides, new StoredProgress(lesson), createHost(params, lesson));
+      main.replaceChildren(story.element);
+      story.start();
     } else {
       const response = await engine.request({ request: "lessons" });
       if (currentHash !== hash) return;
@@ -161,42 +168,31 @@ const renderListItem = (href, title, details) =>
   buildElement("li", {}, buildElement("a", { href }, title), buildElement("div", { class: "faint" }, details));
 
 /**
+ * Connects a story to the engine and to the page's address.
  * @param {LessonRequest} params
  * @param {LessonResponse} lesson
- * @param {Slide[]} slides The introduction.
+ * @returns {StoryHost}
  */
-function renderLesson(params, lesson, slides) {
-  document.title = `${lesson.title}: a lesson`;
-  const progress = new LessonProgress(lesson);
-
-  const form = renderLessonForm(lesson, slides, progress, {
-    stop: () => engine.stop(),
-    async submit(answer) {
-      const review = throwIfRefused(await engine.request({ ...buildLessonRequest(params, "answer"), answer }));
-      const results = await renderResults(lesson, review);
-      progress.update({ isAnswered: true });
-      // Like the `lesson` command, the page does not replace a submission once it has shown the results.
-      if (!params.student) results.append(renderRestartButton(progress));
-
-      form.replaceWith(results);
-      results.focus({ preventScroll: true });
-      results.parentElement?.scrollIntoView();
+function createHost(params, lesson) {
+  return {
+    async loadResults(answer, onProgress) {
+      const request = params.student
+        ? { ...buildLessonRequest(params, "answer"), answer }
+        : buildLessonRequest(params, "results");
+      return throwIfRefused(await engine.request(request, onProgress));
     },
-  });
-
-  const heading = buildElement("h2", {}, lesson.title);
-  main.replaceChildren(buildElement("div", { class: "lesson-head" }, heading, renderStudentForm(params)), form);
-  // The runs are deterministic, so the same answers give the same results and the same submission.
-  if (progress.state.isAnswered) form.requestSubmit();
-}
-
-/** @param {LessonProgress} progress */
-function renderRestartButton(progress) {
-  const onclick = () => {
-    progress.reset();
-    render();
+    tools: [renderStudentForm(params), renderCopyButton()],
+    site: {
+      async rerun(set, onProgress) {
+        const { name, seed } = lesson;
+        return throwIfRefused(await engine.request({ request: "results", lesson: name, seed, set }, onProgress));
+      },
+      stop: () => engine.stop(),
+      loadChanges: () => parseChanges(location.hash),
+      storeChanges: (changes) => history.replaceState(null, "", withChanges(location.hash, changes)),
+      linkTo: (name) => toLessonHash({ lesson: name, student: params.student }),
+    },
   };
-  return buildElement("button", { type: "button", onclick }, "Start again");
 }
 
 /**
@@ -213,8 +209,8 @@ function renderStudentForm(params) {
   });
   const form = buildElement(
     "form",
-    { class: "who", novalidate: true },
-    buildElement("label", {}, params.student ? "Answering as " : "To hand in, first enter your ID ", field),
+    { novalidate: true },
+    buildElement("label", {}, params.student ? "Answering as " : "To hand in, enter your ID ", field),
     buildElement("button", { type: "submit" }, "Use this ID"),
   );
   form.onsubmit = (event) => {

@@ -1,7 +1,11 @@
-// Parses and builds the URL fragments of lessons and cases, and converts slider positions. Does not touch the DOM.
+// Parses and builds the URL fragments of lessons and cases. Does not touch the DOM.
 
 /** @import { LessonRequest } from "#json" */
+/** @import { ParameterValues } from "#lesson/types.d.ts" */
 /** @import { CaseProgress } from "./types/engine.d.ts" */
+
+/** The start of the fields that change a parameter, as in `set.retries=1`. */
+const CHANGE_PREFIX = "set.";
 
 /**
  * Returns whether a URL fragment refers to the lesson list, a lesson or a case.
@@ -24,6 +28,31 @@ export function parseLessonHash(hash) {
  */
 export const toLessonHash = ({ lesson, student }) =>
   `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
+
+/**
+ * Parses the values of the sliders from a URL fragment. Ignores a value that is not a number.
+ * @param {string} hash
+ */
+export function parseChanges(hash) {
+  /** @type {ParameterValues} */
+  const changes = {};
+  for (const [field, text] of new URLSearchParams(hash.slice(1))) {
+    const value = Number.parseFloat(text);
+    if (field.startsWith(CHANGE_PREFIX) && Number.isFinite(value)) changes[field.slice(CHANGE_PREFIX.length)] = value;
+  }
+  return changes;
+}
+
+/**
+ * Returns `hash` with `changes` instead of its own values of the sliders.
+ * @param {string} hash
+ * @param {ParameterValues} changes
+ */
+export function withChanges(hash, changes) {
+  const fields = [...new URLSearchParams(hash.slice(1))].filter(([field]) => !field.startsWith(CHANGE_PREFIX));
+  for (const [name, value] of Object.entries(changes)) fields.push([CHANGE_PREFIX + name, String(value)]);
+  return `#${new URLSearchParams(fields)}`;
+}
 
 /**
  * Parses a case and the student's progress from a URL fragment. Returns null if the fragment names no case.
@@ -51,7 +80,7 @@ export function toCaseHash({ case: name, seed, requested_evidence: inquiries, ca
 
 /**
  * Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed.
- * @template {"lesson" | "answer"} Kind
+ * @template {"lesson" | "results" | "answer"} Kind
  * @param {LessonRequest} params
  * @param {Kind} kind
  */
@@ -61,33 +90,4 @@ export function buildLessonRequest({ lesson, student, seed }, kind) {
   if (student) request.student = student;
   else if (seed) request.seed = seed;
   return request;
-}
-
-/**
- * The range of a logarithmic slider, in powers of ten. All questions use the same range, so that the slider does not
- * reveal the magnitude of the answer.
- */
-const SLIDER_DECADES = { lowest: -1, count: 6 };
-
-/**
- * Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic.
- * @param {string} unit
- * @param {number} position
- */
-export function sliderToValue(unit, position) {
-  if (unit === "%") return position / 10;
-
-  const exponent = SLIDER_DECADES.lowest + (SLIDER_DECADES.count * position) / 1000;
-  return Number((10 ** exponent).toPrecision(2));
-}
-
-/**
- * Converts a value to a slider position (0 to 1000). The inverse of `sliderToValue`.
- * @param {string} unit
- * @param {number} value
- */
-export function valueToSlider(unit, value) {
-  const exponent = Math.log10(Math.max(value, 10 ** SLIDER_DECADES.lowest));
-  const position = unit === "%" ? value * 10 : ((exponent - SLIDER_DECADES.lowest) / SLIDER_DECADES.count) * 1000;
-  return Math.round(Math.min(1000, Math.max(0, position)));
 }

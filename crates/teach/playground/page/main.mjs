@@ -1,5 +1,6 @@
 // Entry point of the playground: connects the run player, the configuration form and the results.
 
+import { renderParagraphs } from "#lesson/text.mjs";
 import { placeholderRun, withSceneIndexes } from "#viewer/cluster_scene.mjs";
 import { buildElement } from "#viewer/elements.mjs";
 import { formatCount } from "#viewer/format.mjs";
@@ -11,7 +12,6 @@ import { setUpCopyButton } from "./copy_link.mjs";
 import * as engines from "./engine.mjs";
 import { availableActions, crashLeader } from "./fault_actions.mjs";
 import { startLessons } from "./lesson.mjs";
-import { renderParagraphs } from "./lesson_text.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import { withRecordedResponses } from "./recorded_responses.mjs";

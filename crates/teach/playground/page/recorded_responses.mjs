@@ -41,13 +41,13 @@ export function withRecordedResponses(engine) {
   };
 
   return {
-    async request(request) {
+    async request(request, onProgress) {
       const path = recordedPath(request);
-      if (!path) return engine.request(request);
+      if (!path) return engine.request(request, onProgress);
 
       const file = await fetch(path, { signal: downloads.signal });
       // The engine explains that the lesson is unknown.
-      if (!file.ok) return engine.request(request);
+      if (!file.ok) return engine.request(request, onProgress);
 
       const response = await file.json();
       loadInBackground();

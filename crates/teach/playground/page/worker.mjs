@@ -14,7 +14,7 @@ let last = Promise.resolve();
 self.onmessage = ({ data }) => {
   last = last.then(async () => {
     try {
-      postMessage({ answer: await callEngine(await compiled, data) });
+      postMessage({ answer: await callEngine(await compiled, data, (progress) => postMessage({ progress })) });
     } catch (error) {
       postMessage({ error: String(error.message ?? error) });
     }

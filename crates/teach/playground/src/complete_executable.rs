@@ -1,19 +1,19 @@
 //! Builds the complete executable in the background, and passes requests to it.
 //!
 //! Each request gets its own process, `schism playground --worker`. That reads one line of JSON, and exits once it has
-//! written the response or its standard input is closed. It therefore outlives neither the request nor the server.
+//! written its progress and the response, or its standard input is closed. It therefore outlives neither the request nor the server.
 
 #![allow(clippy::disallowed_methods, reason = "these threads are not part of a simulation")]
 
-use crate::engine::{Engine, EngineRequest};
+use crate::engine::{Engine, EngineRequest, RunProgress};
 use schism_commands::CliError;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{self, Stdio};
 use std::sync::Once;
 use std::thread;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -80,7 +80,11 @@ impl BackgroundBuild {
 ///
 /// # Errors
 /// Returns an error if the process cannot start, or fails.
-pub(crate) async fn forward(executable: &Path, request: &EngineRequest) -> io::Result<Vec<u8>> {
+pub(crate) async fn forward(
+    executable: &Path,
+    request: &EngineRequest,
+    on_progress: impl Fn(RunProgress),
+) -> io::Result<String> {
     let mut worker = Command::new(executable)
         .args(["playground", "--worker"])
         .stdin(Stdio::piped())
@@ -92,11 +96,20 @@ pub(crate) async fn forward(executable: &Path, request: &EngineRequest) -> io::R
     let mut input = worker.stdin.take().expect("the input is a pipe");
     input.write_all(line.as_bytes()).await?;
 
-    let output = worker.wait_with_output().await?;
-    if !output.status.success() {
-        return Err(io::Error::other(output.status.to_string()));
+    let mut response = String::new();
+    let mut lines = BufReader::new(worker.stdout.take().expect("the output is a pipe")).lines();
+    while let Some(line) = lines.next_line().await? {
+        match serde_json::from_str(&line) {
+            Ok(progress) => on_progress(progress),
+            Err(_) => response = line,
+        }
     }
-    Ok(output.stdout)
+
+    let status = worker.wait().await?;
+    if !status.success() {
+        return Err(io::Error::other(status.to_string()));
+    }
+    Ok(response)
 }
 
 /// Answers the request that [`forward`] sends to this process.
@@ -113,7 +126,5 @@ pub(crate) fn run_worker(engine: Engine) -> io::Result<()> {
         process::exit(1);
     });
 
-    let response = engine.handle_request(&request);
-    io::stdout().write_all(response.as_bytes())?;
-    io::stdout().flush()
+    engine.print_response(&request)
 }

@@ -6,7 +6,7 @@
 //! studies and other systems as an [`engine::Extension`].
 //!
 //! * [`engine`]: answers the page's JSON requests.
-//! * [`charts`]: the parts of the page that the reports of lessons also use.
+//! * [`lesson_page`]: the page of a lesson, which can also be written to a file.
 //! * `cli` (feature `cli`): the `playground` subcommand.
 //! * `http_server` (feature `cli`): serves the engine and the files of `page/`.
 //! * `complete_executable` (feature `cli`): answers the requests that need the extension, if this process lacks it.
@@ -19,7 +19,6 @@
     allow(dead_code, reason = "some code is used only by the server")
 )]
 
-pub mod charts;
 #[cfg(feature = "cli")]
 mod class;
 #[cfg(feature = "cli")]
@@ -31,6 +30,7 @@ pub mod engine;
 pub mod game;
 #[cfg(feature = "cli")]
 pub mod http_server;
+pub mod lesson_page;
 #[cfg(all(test, feature = "cli"))]
 mod typescript;
 #[cfg(feature = "cli")]

@@ -2,7 +2,7 @@
 
 use crate::class::Invitation;
 use crate::class::phone_api::PhoneView;
-use crate::engine::{CatalogueResponse, ErrorResponse, PlannedFault, RequestKind, RunResponse};
+use crate::engine::{CatalogueResponse, ErrorResponse, PlannedFault, RequestKind, RunProgress, RunResponse};
 use crate::game::teacher_view::TeacherView;
 use crate::voting::teacher_api::VotingView;
 use schism_faults::schedule::Fault;
@@ -14,6 +14,7 @@ fn declarations_are_up_to_date() {
         .with::<RequestKind>()
         .with::<CatalogueResponse>()
         .with::<ErrorResponse>()
+        .with::<RunProgress>()
         .with::<RunResponse>()
         .with_flattened::<PlannedFault, Foreign<Fault>>()
         .with::<Invitation>()

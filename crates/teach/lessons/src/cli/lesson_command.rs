@@ -2,6 +2,7 @@
 
 use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
+use super::lesson_pages::{render_slides, render_story};
 use super::list_command;
 use super::parameter_changes::{ParameterChange, apply_changes, format_sliders, with_example_change, without_sliders};
 use super::submission_file::write_submission;
@@ -9,7 +10,6 @@ use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{self, LessonFile, VariantComparison, case_study};
-use crate::playground::lesson_api::RecordedLesson;
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
@@ -215,7 +215,7 @@ impl LessonArgs {
         Ok(claims_status(&results.comparison))
     }
 
-    /// Writes the file of `--html` or `--slides`, and lists the slides that do not apply.
+    /// Writes the file of `--html` or `--slides`.
     fn write_page(
         &self,
         name: &str,
@@ -231,9 +231,8 @@ impl LessonArgs {
         } else {
             // The page adds the values of its sliders to the command.
             let changes = without_sliders(&self.prediction.changes, &lesson_file.sliders);
-            let recorded = RecordedLesson::new(lesson_file, &comparison, reveal_command(name, &changes, seed))?;
-            print_notices(recorded.notices(), terminal);
-            recorded.to_html()
+            let command = reveal_command(name, &changes, seed);
+            render_story(lesson_file, &comparison, command, terminal)?
         };
 
         let mut write_errors = DeferredWriteErrors::default();
@@ -454,31 +453,6 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     }
 
     LessonFile::parse(name, &text).map_err(CliError::from)
-}
-
-/// Renders the slides of a lesson, and lists those that do not apply.
-fn render_slides(
-    lesson_file: &LessonFile,
-    comparison: &VariantComparison,
-    terminal: &mut Terminal,
-) -> Result<String, CliError> {
-    let presentation = lesson_file.present(comparison)?;
-    let notices = &presentation.notices;
-    if presentation.slides.is_empty() {
-        return Err(CliError::input(format!(
-            "no slide applies; correct or remove them:\n{}",
-            notices.join("\n")
-        )));
-    }
-
-    print_notices(notices, terminal);
-    Ok(presentation.to_html())
-}
-
-fn print_notices(notices: &[String], terminal: &mut Terminal) {
-    for notice in notices {
-        terminal.print_note(&wrap_text(notice, LINE_WIDTH, 0));
-    }
 }
 
 /// Runs all variants. For a modified lesson, also determines the correct choices, and lists the questions that no longer

@@ -134,8 +134,6 @@ pub struct CaseRun {
     pub findings: Vec<MeasuredEvidence>,
     /// The timeline of each request.
     pub(crate) timelines: Vec<RequestTimeline>,
-    /// The duration of the run, in simulated seconds.
-    pub(crate) simulated_s: f64,
     /// The digest of the run.
     pub digest: Digest,
 }
@@ -275,7 +273,6 @@ impl CaseStudy {
                 .iter()
                 .map(TracedRequest::to_timeline)
                 .collect(),
-            simulated_s: run.results.simulated_s,
             digest: run.digest,
         })
     }

@@ -19,17 +19,10 @@ pub(crate) struct CaseResponse<'a> {
     view: CaseStudyView<'a>,
     #[serde(flatten)]
     identity: RunIdentity,
-    /// Set once the student has asked for traces.
-    requests: Option<TracedRequests>,
+    /// The run's representative requests, once the student has asked for traces.
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
+    requests: Option<RequestSpanTable>,
     command: String,
-}
-
-#[derive(Serialize)]
-#[cfg_attr(test, derive(ts_rs::TS))]
-struct TracedRequests {
-    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
-    spans: RequestSpanTable,
-    until_us: u64,
 }
 
 /// Returns the state of a case study after `steps`, as JSON.
@@ -57,10 +50,9 @@ pub(super) fn case_study_state(
         view.choose_fix(fix)?;
     }
 
-    let requests = view.shows_traces.then(|| TracedRequests {
-        spans: RequestSpanTable::from_requests(&view.run.timelines),
-        until_us: (view.run.simulated_s * 1e6) as u64,
-    });
+    let requests = view
+        .shows_traces
+        .then(|| RequestSpanTable::from_requests(view.run.representative_requests()));
     let response = CaseResponse {
         view,
         identity: RunIdentity::new(seed),

@@ -26,7 +26,7 @@ pub(crate) enum RequestError {
     #[error(transparent)]
     StudentId(#[from] InvalidStudentId),
     #[error(transparent)]
-    Answer(#[from] ValidationError),
+    Invalid(#[from] ValidationError),
     #[error(transparent)]
     Run(#[from] RunError),
     #[error(transparent)]

@@ -5,13 +5,19 @@
 use super::error::RequestError;
 use crate::lessons::case_study::all_cases;
 use crate::lessons::lesson_slides::LessonPresentation;
-use crate::lessons::lesson_text::student_seed;
-use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
-use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
+use crate::lessons::lesson_text::{RelatedLesson, grade_answers, score, student_seed};
+use crate::lessons::slider::Slider;
+use crate::lessons::{LessonFile, VariantComparison, builtin_lessons, compare_sequentially, find_lesson};
+use crate::report::lesson_view::{LessonPrompt, LessonRunsView, Solution};
 use crate::report::student_submission::{Submission, parse_student_id};
-use schism_playground::engine::{JsonSeed, build_target};
+use crate::report::terminal_text::split_paragraphs;
+use schism_playground::engine::{JsonSeed, RequestMonitor, RunProgress, build_target};
+use schism_playground::lesson_page::render_offline_page;
 use schism_report::command_name;
+use schism_report::html::viewer_data::to_compressed_json;
 use schism_report::json_lines::to_json_line;
+use schism_report::slides::DeckError;
+use schism_run::RunError;
 use serde::{Deserialize, Serialize};
 
 /// The lesson and seed that a request refers to.
@@ -25,6 +31,21 @@ pub(crate) struct LessonRequest {
     /// The seed to use if there is no student ID.
     #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
     seed: Option<JsonSeed>,
+}
+
+/// A request for a lesson's results. It has no student ID, because a student must answer first.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(optional_fields))]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ResultsRequest {
+    /// The name of the lesson.
+    lesson: String,
+    #[cfg_attr(test, ts(as = "Option<schism_typescript::Foreign<_>>"))]
+    seed: Option<JsonSeed>,
+    /// Changes to the lesson's parameters.
+    #[serde(default)]
+    #[cfg_attr(test, ts(as = "Option<std::collections::BTreeMap<String, f64>>", optional))]
+    set: toml::Table,
 }
 
 /// The seed used if a request has neither a student ID nor a seed. Matches the chapters in `docs/lessons/`.
@@ -105,18 +126,74 @@ pub(crate) struct LessonResponse<'a> {
     presentation: LessonPresentation,
 }
 
+impl<'a> LessonResponse<'a> {
+    /// Creates the response from the runs of at least the [`LessonFile::introductory_variants`].
+    fn new(
+        lesson_file: &'a LessonFile,
+        comparison: &VariantComparison,
+        student: Option<&'a str>,
+    ) -> Result<LessonResponse<'a>, DeckError> {
+        Ok(LessonResponse {
+            prompt: LessonPrompt::new(lesson_file, comparison),
+            identity: RunIdentity::new(comparison.seed),
+            student,
+            presentation: lesson_file.present_introduction(comparison)?,
+        })
+    }
+}
+
+/// Everything that follows a lesson's questions.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
-pub(crate) struct AnswerResponse<'a> {
-    #[serde(flatten)]
-    review: LessonReview<'a>,
+pub(crate) struct ResultsResponse<'a> {
+    /// One solution per question, or none if the request changes parameters.
+    solutions: Vec<Solution>,
+    /// The paragraphs of the takeaway.
+    takeaway: Vec<String>,
+    see_also: &'a [RelatedLesson],
+    sliders: &'a [Slider],
     #[serde(flatten)]
     runs: LessonRunsView<'a>,
     #[serde(flatten)]
     identity: RunIdentity,
+    /// The command that shows these results, without the `--set` options of the sliders.
     command: String,
-    file: Option<SubmissionFile>,
+    /// All slides.
     presentation: LessonPresentation,
+}
+
+impl<'a> ResultsResponse<'a> {
+    /// Creates the response from the runs of all variants.
+    fn new(
+        lesson_file: &'a LessonFile,
+        comparison: &'a VariantComparison,
+        command: String,
+    ) -> Result<ResultsResponse<'a>, DeckError> {
+        let explained = lesson_file.explain(comparison);
+        let solution = |question| Solution::new(question, &comparison.claims);
+
+        Ok(ResultsResponse {
+            solutions: explained.questions.iter().map(solution).collect(),
+            takeaway: split_paragraphs(&explained.takeaway),
+            see_also: &lesson_file.lesson.see_also,
+            sliders: &lesson_file.sliders,
+            runs: LessonRunsView::new(lesson_file, comparison),
+            identity: RunIdentity::new(comparison.seed),
+            command,
+            presentation: lesson_file.present(comparison)?,
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct AnswerResponse<'a> {
+    #[serde(flatten)]
+    results: ResultsResponse<'a>,
+    /// The number of correct answers.
+    score: usize,
+    /// Set if the request has a student ID.
+    file: Option<SubmissionFile>,
 }
 
 #[derive(Serialize)]
@@ -124,6 +201,42 @@ pub(crate) struct AnswerResponse<'a> {
 struct SubmissionFile {
     name: String,
     text: String,
+}
+
+/// The responses that the page of a lesson needs, which a file contains instead of an engine.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct RecordedLesson<'a> {
+    lesson: LessonResponse<'a>,
+    results: ResultsResponse<'a>,
+}
+
+impl<'a> RecordedLesson<'a> {
+    /// Records the responses for the runs of all variants. `command` shows these runs in a terminal, once the page has
+    /// added the sliders' values.
+    ///
+    /// # Errors
+    /// Returns an error if a slide is malformed.
+    pub(crate) fn new(
+        lesson_file: &'a LessonFile,
+        comparison: &'a VariantComparison,
+        command: String,
+    ) -> Result<RecordedLesson<'a>, DeckError> {
+        Ok(RecordedLesson {
+            lesson: LessonResponse::new(lesson_file, comparison, None)?,
+            results: ResultsResponse::new(lesson_file, comparison, command)?,
+        })
+    }
+
+    /// Returns a sentence about each slide that is left out.
+    pub(crate) fn notices(&self) -> &[String] {
+        &self.results.presentation.notices
+    }
+
+    /// Renders the lesson's page as a file that works offline.
+    pub(crate) fn to_html(&self) -> String {
+        render_offline_page(&self.results.presentation.title, &to_compressed_json(self))
+    }
 }
 
 /// Returns the lessons and case studies in teaching order, as JSON.
@@ -162,13 +275,52 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
         should_continue,
     )?;
 
-    let response = LessonResponse {
-        prompt: LessonPrompt::new(&lesson_file, &comparison),
-        identity: RunIdentity::new(seed),
-        student: request.student.as_deref(),
-        presentation: lesson_file.present_introduction(&comparison)?,
-    };
+    let response = LessonResponse::new(&lesson_file, &comparison, request.student.as_deref())?;
     Ok(to_json_line("lesson", response))
+}
+
+/// Runs all variants, and returns everything that follows the questions.
+///
+/// # Errors
+/// Returns an error if the lesson, the seed or a parameter is invalid, or if the run is cancelled.
+pub(super) fn results(request: ResultsRequest, monitor: RequestMonitor<'_>) -> Result<String, RequestError> {
+    let ResultsRequest { lesson, seed, set } = request;
+    let student = None;
+    let (mut lesson_file, seed) = LessonRequest { lesson, student, seed }.load()?;
+    if !set.is_empty() {
+        lesson_file = lesson_file.with_parameters(&set)?;
+    }
+
+    let comparison = run_all_variants(&lesson_file, seed, monitor)?;
+    let mut response = ResultsResponse::new(&lesson_file, &comparison, reveal_command(&lesson_file, seed))?;
+    // Other parameters can have other answers. Finding them would need a run for each choice.
+    if !set.is_empty() {
+        response.solutions.clear();
+    }
+    Ok(to_json_line("results", response))
+}
+
+fn run_all_variants(
+    lesson_file: &LessonFile,
+    seed: u64,
+    monitor: RequestMonitor<'_>,
+) -> Result<VariantComparison, RunError> {
+    let variants = lesson_file.model.variants();
+    let total = variants.len();
+    let report = |done| (monitor.on_progress)(RunProgress { done, total });
+
+    // Each variant is taken from the iterator when the one before it has finished.
+    let reported_variants = variants.iter().enumerate().map(|(done, variant)| {
+        report(done);
+        variant
+    });
+    let comparison = compare_sequentially(&*lesson_file.model, reported_variants, seed, monitor.should_continue)?;
+    report(total);
+    Ok(comparison)
+}
+
+fn reveal_command(lesson_file: &LessonFile, seed: u64) -> String {
+    format!("{} lesson {} --seed {seed} --reveal", command_name(), lesson_file.name)
 }
 
 /// Runs all variants and grades `answer`.
@@ -178,26 +330,15 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
 pub(super) fn grade(
     request: &LessonRequest,
     answer: &[String],
-    should_continue: &dyn Fn() -> bool,
+    monitor: RequestMonitor<'_>,
 ) -> Result<String, RequestError> {
     let (lesson_file, seed) = request.load()?;
     let normalized_answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
-    let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, should_continue)?;
-    let review = LessonReview::new(&lesson_file, &comparison, Some(&normalized_answer));
-
-    let seed_option = match &request.student {
-        Some(id) => format!("--student {id}"),
-        None => format!("--seed {seed}"),
-    };
-    let command = format!(
-        "{} lesson {} {seed_option} --answer {}",
-        command_name(),
-        lesson_file.name,
-        normalized_answer.join(",")
-    );
+    let comparison = run_all_variants(&lesson_file, seed, monitor)?;
+    let grades = grade_answers(&lesson_file.lesson, &normalized_answer, &comparison.claims);
 
     let submission_file = request.student.as_ref().map(|id| {
-        let submission = Submission::new(&lesson_file, id, seed, normalized_answer, review.digest);
+        let submission = Submission::new(&lesson_file, id, seed, normalized_answer, comparison.digest());
         SubmissionFile {
             name: submission.file_name(),
             text: submission.to_json(),
@@ -205,12 +346,9 @@ pub(super) fn grade(
     });
 
     let response = AnswerResponse {
-        review,
-        runs: LessonRunsView::new(&lesson_file, &comparison),
-        identity: RunIdentity::new(seed),
-        command,
+        results: ResultsResponse::new(&lesson_file, &comparison, reveal_command(&lesson_file, seed))?,
+        score: score(&grades),
         file: submission_file,
-        presentation: lesson_file.present(&comparison)?,
     };
     Ok(to_json_line("answered", response))
 }

@@ -4,7 +4,7 @@
 //! * `case_study_api`: case studies in progress.
 //! * `error`: the reasons why a request is refused.
 //!
-//! `engine.rs` is the WebAssembly entry point, and `build` makes a static site of it.
+//! `engine.rs` is the WebAssembly entry point, which `docs/site/build` compiles for the static site.
 
 pub(crate) mod case_study_api;
 mod error;
@@ -12,9 +12,9 @@ pub(crate) mod lesson_api;
 
 use crate::report::case_study_view::CaseStudySteps;
 use error::RequestError;
-use lesson_api::LessonRequest;
+use lesson_api::{LessonRequest, ResultsRequest};
 use schism_lesson_models::raft_script::classroom_systems;
-use schism_playground::engine::{Engine, Extension, JsonSeed};
+use schism_playground::engine::{Engine, Extension, JsonSeed, RequestMonitor};
 use schism_run::System;
 use serde::Deserialize;
 use std::error::Error;
@@ -34,6 +34,8 @@ pub(crate) enum ClassroomRequest {
         #[serde(flatten)]
         run: LessonRequest,
     },
+    /// Runs a lesson, and returns its solutions, slides and takeaway.
+    Results(ResultsRequest),
     /// Runs a lesson and grades the answers.
     Answer {
         #[serde(flatten)]
@@ -59,12 +61,13 @@ impl Extension for Classroom {
         classroom_systems()
     }
 
-    fn handle(&self, request: &str, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
+    fn handle(&self, request: &str, monitor: RequestMonitor<'_>) -> Result<String, Box<dyn Error>> {
         let request = serde_json::from_str(request).map_err(RequestError::Malformed)?;
         let response = match request {
             ClassroomRequest::Lessons => lesson_api::list(),
-            ClassroomRequest::Lesson { run } => lesson_api::questions(&run, should_continue)?,
-            ClassroomRequest::Answer { run, answer } => lesson_api::grade(&run, &answer, should_continue)?,
+            ClassroomRequest::Lesson { run } => lesson_api::questions(&run, monitor.should_continue)?,
+            ClassroomRequest::Results(request) => lesson_api::results(request, monitor)?,
+            ClassroomRequest::Answer { run, answer } => lesson_api::grade(&run, &answer, monitor)?,
             ClassroomRequest::Case { case, seed, steps } => {
                 case_study_api::case_study_state(&case, seed.as_ref(), &steps)?
             }

@@ -1,15 +1,15 @@
 //! View models of a lesson before and after it is answered. The pages' scripts read their serialized forms.
 
-use super::evidence_chart::EvidenceChart;
 use super::terminal_text::{
     Grade, format_choices, format_diagram, format_grade, format_table, split_paragraphs, wrap_paragraphs,
 };
-use crate::lessons::lesson_text::{grade_answers, score};
-use crate::lessons::question::{GradedAnswer, Question};
+use crate::lessons::lesson_text::{RelatedLesson, grade_answers, score};
+use crate::lessons::question::{AcceptedAnswers, GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
+use schism_lesson_models::evidence_tables::EvidenceTable;
 use schism_lesson_models::network_diagram::NetworkDiagram;
 use schism_lesson_models::predictions::CheckedClaim;
-use schism_report::request_span_encoding::RequestSpanTable;
+use schism_report::command_name;
 use schism_report::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_trace::digest::Digest;
 use serde::Serialize;
@@ -23,8 +23,10 @@ pub(crate) struct LessonPrompt<'a> {
     version: u32,
     background: Vec<String>,
     /// The evidence that an on-call engineer would see.
-    pub evidence: Vec<EvidenceChart>,
     #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    pub evidence: Vec<EvidenceTable>,
+    /// For the terminal, which has no pictures.
+    #[serde(skip)]
     diagrams: Vec<NetworkDiagram>,
     /// The questions, in order.
     pub questions: Vec<OpenQuestion<'a>>,
@@ -64,10 +66,7 @@ impl<'a> LessonPrompt<'a> {
             title: &lesson_file.title,
             version: lesson_file.lesson.version,
             background: split_paragraphs(&lesson_file.lesson.background),
-            evidence: shown
-                .flat_map(|run| &run.results.evidence)
-                .map(EvidenceChart::from_table)
-                .collect(),
+            evidence: shown.flat_map(|run| run.results.evidence.clone()).collect(),
             diagrams: lesson_file.model.diagrams(),
             questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
         }
@@ -76,8 +75,8 @@ impl<'a> LessonPrompt<'a> {
     /// Formats the evidence, diagrams and questions for the terminal. The introduction is printed earlier, before the runs.
     pub(crate) fn to_text(&self) -> String {
         let mut text = String::new();
-        for chart in &self.evidence {
-            text += &format!("\n{}\n", format_table(&chart.table));
+        for table in &self.evidence {
+            text += &format!("\n{}\n", format_table(table));
         }
         for diagram in &self.diagrams {
             text += &format!("\n{}\n", format_diagram(diagram));
@@ -90,27 +89,20 @@ impl<'a> LessonPrompt<'a> {
     }
 }
 
-/// The graded answers to a lesson, with the solutions and the takeaway.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(ts_rs::TS))]
+/// The graded answers to a lesson, with the solutions and the takeaway, for the terminal.
+#[derive(Debug)]
 pub(crate) struct LessonReview<'a> {
-    #[serde(skip)]
     questions: &'a [Question],
-    name: &'a str,
     /// The grade of each question.
     pub grades: Vec<GradedAnswer>,
     /// The number of correct answers.
     pub score: usize,
     /// For each question, the explanation of each choice.
     reasons: Vec<Vec<String>>,
-    /// For each numeric question, the claim and variant that it refers to.
-    asked_about: Vec<Option<(&'a str, &'a str)>>,
-    assumptions: Vec<String>,
-    modelled: &'a [String],
     /// The paragraphs of the takeaway.
     pub takeaway: Vec<String>,
+    see_also: &'a [RelatedLesson],
     /// The digest of all runs.
-    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     pub digest: Digest,
 }
 
@@ -128,31 +120,18 @@ impl<'a> LessonReview<'a> {
         let explained = lesson_file.explain(comparison);
         let grades = grade_answers(&explained, answers, &comparison.claims);
 
-        let choice_explanations = |question: &Question| {
-            question
-                .choices
-                .iter()
-                .map(|choice| choice.explanation.clone())
-                .collect()
-        };
-        let claim_and_variant =
-            |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
-
         LessonReview {
             questions,
-            name: &lesson_file.name,
             score: score(&grades),
             grades,
             reasons: explained.questions.iter().map(choice_explanations).collect(),
-            asked_about: questions.iter().map(claim_and_variant).collect(),
-            assumptions: lesson_file.model.assumptions(),
-            modelled: lesson_file.model.modelled_effects(),
             takeaway: split_paragraphs(&explained.takeaway),
+            see_also: &lesson_file.lesson.see_also,
             digest: comparison.digest(),
         }
     }
 
-    /// Formats the grades, explanations and takeaway for the terminal.
+    /// Formats the grades, explanations, takeaway and related lessons.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let mut text = String::new();
         for (index, graded) in self.grades.iter().enumerate() {
@@ -170,30 +149,67 @@ impl<'a> LessonReview<'a> {
             };
         }
 
-        text + &wrap_paragraphs(&self.takeaway)
+        text += &wrap_paragraphs(&self.takeaway);
+        if !self.see_also.is_empty() {
+            text += "\nSee also:\n";
+        }
+        for RelatedLesson { lesson, topic } in self.see_also {
+            text += &format!("  {topic}: {} lesson {lesson}\n", command_name());
+        }
+        text
     }
 }
 
-/// The claims and runs of all variants, as rendered by the pages.
+fn choice_explanations(question: &Question) -> Vec<String> {
+    let choices = question.choices.iter();
+    choices.map(|choice| choice.explanation.clone()).collect()
+}
+
+/// The correct answer to a question and its explanation, for the page.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Solution {
+    accepted: AcceptedAnswers,
+    /// The letters of the correct choices, or the measured value.
+    text: String,
+    /// The worked solution of a numeric question.
+    explanation: Option<String>,
+    /// The explanation of each choice.
+    reasons: Vec<String>,
+}
+
+impl Solution {
+    /// Creates the solution of `question`, whose explanations must have been filled in for `claims`.
+    pub(crate) fn new(question: &Question, claims: &[CheckedClaim]) -> Solution {
+        Solution {
+            accepted: question.accepted_answers(claims),
+            text: question.grade("", claims).solution,
+            explanation: question.explanation.clone(),
+            reasons: choice_explanations(question),
+        }
+    }
+}
+
+/// The claims, assumptions and evidence behind a lesson's conclusion.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct LessonRunsView<'a> {
     #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
     claims: &'a [CheckedClaim],
-    variants: Vec<VariantRunView>,
-    /// The end of the longest run, in simulated microseconds.
-    until_us: u64,
+    variants: Vec<VariantRunView<'a>>,
+    assumptions: Vec<String>,
+    modelled: &'a [String],
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
+    digest: Digest,
 }
 
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
-struct VariantRunView {
+struct VariantRunView<'a> {
     name: &'static str,
     description: String,
-    naive: bool,
-    evidence: Vec<EvidenceChart>,
-    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<_>"))]
-    spans: RequestSpanTable,
+    #[cfg_attr(test, ts(as = "schism_typescript::Foreign<Vec<EvidenceTable>>"))]
+    evidence: &'a [EvidenceTable],
 }
 
 impl<'a> LessonRunsView<'a> {
@@ -201,36 +217,25 @@ impl<'a> LessonRunsView<'a> {
     ///
     /// # Panics
     /// Panics if `comparison` contains a variant that the lesson does not have.
-    pub(crate) fn new(lesson_file: &LessonFile, comparison: &'a VariantComparison) -> LessonRunsView<'a> {
-        let to_view = |run: &VariantRun| {
-            let variant = lesson_file
-                .model
+    pub(crate) fn new(lesson_file: &'a LessonFile, comparison: &'a VariantComparison) -> LessonRunsView<'a> {
+        let model = &lesson_file.model;
+        let to_view = |run: &'a VariantRun| {
+            let variant = model
                 .variant(run.setup.variant)
                 .expect("the variant belongs to this lesson");
-            let evidence = run.results.evidence.iter().map(EvidenceChart::from_table).collect();
-            let requests = RequestSpanTable::from_requests(
-                run.results.traces.requests.iter().map(|request| request.to_timeline()),
-            );
             VariantRunView {
                 name: variant.name,
-                description: lesson_file.model.describe_variant(variant),
-                naive: variant.naive,
-                evidence,
-                spans: requests,
+                description: model.describe_variant(variant),
+                evidence: &run.results.evidence,
             }
         };
 
-        let until_s = comparison
-            .runs
-            .iter()
-            .map(|run| run.results.simulated_s)
-            .fold(0.0, f64::max);
-        let variants = comparison.runs.iter().map(to_view).collect();
-
         LessonRunsView {
             claims: &comparison.claims,
-            variants,
-            until_us: (until_s * 1e6) as u64,
+            variants: comparison.runs.iter().map(to_view).collect(),
+            assumptions: model.assumptions(),
+            modelled: model.modelled_effects(),
+            digest: comparison.digest(),
         }
     }
 }

@@ -11,8 +11,10 @@ import type {
   PlannedFault,
   PlanResponse,
   RequestKind,
+  ResultsResponse,
   RunResponse,
 } from "#json";
+import type { ProgressListener } from "#lesson/types.d.ts";
 
 export type EngineRequest = RequestKind | ClassroomRequest;
 
@@ -23,6 +25,7 @@ interface Responses {
   run: { kind: "ran" } & RunResponse;
   lessons: { kind: "lessons" } & LessonList;
   lesson: { kind: "lesson" } & LessonResponse;
+  results: { kind: "results" } & ResultsResponse;
   answer: { kind: "answered" } & AnswerResponse;
   case: { kind: "case" } & CaseResponse;
 }
@@ -30,7 +33,11 @@ interface Responses {
 export type Refusal = { kind: "refused" } & ErrorResponse;
 
 export interface Engine {
-  request<Sent extends EngineRequest>(request: Sent): Promise<Responses[Sent["request"]] | Refusal>;
+  /** Only the runs of all variants of a lesson report their progress. */
+  request<Sent extends EngineRequest>(
+    request: Sent,
+    onProgress?: ProgressListener,
+  ): Promise<Responses[Sent["request"]] | Refusal>;
   /** Rejects the pending requests with an `AbortError`. */
   stop(): void;
 }

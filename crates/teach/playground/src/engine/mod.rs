@@ -5,12 +5,15 @@
 //!
 //! * `run_config`: the scenario that the page requests, and its limits.
 //! * `site_edit`: the effect of another cluster size on the clients.
+//! * `progress`: the progress and cancellation of a request.
 //! * `error`: the reasons why a request is refused.
 
 mod error;
+mod progress;
 mod run_config;
 mod site_edit;
 
+pub use progress::{RequestMonitor, RunProgress};
 pub use run_config::{JsonSeed, MAX_REQUEST_BYTES};
 
 use error::EngineError;
@@ -30,6 +33,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::io::{self, Write};
 
 /// The names of the systems that the [`Extension`] adds. An engine without it also lists them.
 const EXTENSION_SYSTEMS: [&str; 6] = [
@@ -49,8 +53,8 @@ pub trait Extension: Sync {
     /// Returns the JSON response to a JSON request about lessons or case studies.
     ///
     /// # Errors
-    /// Returns a message for the user if the request is invalid, or if `should_continue` returns `false`.
-    fn handle(&self, request: &str, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>>;
+    /// Returns a message for the user if the request is invalid, or if `monitor` stops it.
+    fn handle(&self, request: &str, monitor: RequestMonitor<'_>) -> Result<String, Box<dyn Error>>;
 }
 
 /// A request to the playground engine.
@@ -85,6 +89,8 @@ pub(crate) enum RequestKind {
     #[cfg_attr(test, ts(skip))]
     Lesson(IgnoredAny),
     #[cfg_attr(test, ts(skip))]
+    Results(IgnoredAny),
+    #[cfg_attr(test, ts(skip))]
     Answer(IgnoredAny),
     #[cfg_attr(test, ts(skip))]
     Case(IgnoredAny),
@@ -112,7 +118,11 @@ impl EngineRequest {
         match &self.kind {
             RequestKind::Catalogue | RequestKind::Plan { .. } => false,
             RequestKind::Run { systems, .. } => systems.iter().any(|name| EXTENSION_SYSTEMS.contains(&name.as_str())),
-            RequestKind::Lessons | RequestKind::Lesson(_) | RequestKind::Answer(_) | RequestKind::Case(_) => true,
+            RequestKind::Lessons
+            | RequestKind::Lesson(_)
+            | RequestKind::Results(_)
+            | RequestKind::Answer(_)
+            | RequestKind::Case(_) => true,
         }
     }
 }
@@ -241,8 +251,29 @@ impl Engine {
     /// The response has a `kind` such as `catalogue`, `plan` or `ran`. If the request fails, the kind is `refused` and
     /// `message` holds the error.
     pub fn handle_request(self, request: &str) -> String {
+        self.handle_with_progress(request, &|_| ())
+    }
+
+    /// Handles a JSON request as a program does: writes a line to standard output for each [`RunProgress`], and then
+    /// one with the response.
+    ///
+    /// # Errors
+    /// Returns an error if standard output fails.
+    pub fn print_response(self, request: &str) -> io::Result<()> {
+        let response = self.handle_with_progress(request, &|progress| {
+            // If this write fails, so does that of the response.
+            let _ = writeln!(io::stdout(), "{}", progress.to_json_line());
+        });
+        writeln!(io::stdout(), "{response}")
+    }
+
+    fn handle_with_progress(self, request: &str, on_progress: &dyn Fn(RunProgress)) -> String {
+        let monitor = RequestMonitor {
+            should_continue: &|| true,
+            on_progress,
+        };
         match EngineRequest::parse(request.to_owned()) {
-            Ok(request) => self.handle_cancellable(&request, &|| true),
+            Ok(request) => self.handle_monitored(&request, monitor),
             Err(error) => error_response(&error.to_string()),
         }
     }
@@ -257,14 +288,13 @@ impl Engine {
         self.extension.is_some() || !request.needs_extension()
     }
 
-    /// Handles a parsed request. Calls `should_continue` before each simulation step. If that call returns `false`,
-    /// stops and returns an error response.
-    pub fn handle_cancellable(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
-        self.dispatch(request, should_continue)
+    /// Handles a parsed request, which `monitor` can follow and cancel.
+    pub fn handle_monitored(self, request: &EngineRequest, monitor: RequestMonitor<'_>) -> String {
+        self.dispatch(request, monitor)
             .unwrap_or_else(|error| error_response(&error.to_string()))
     }
 
-    fn dispatch(self, request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, EngineError> {
+    fn dispatch(self, request: &EngineRequest, monitor: RequestMonitor<'_>) -> Result<String, EngineError> {
         let available = match self.extension {
             Some(extension) => extension.systems(),
             None if request.needs_extension() => return Err(EngineError::NoExtension),
@@ -281,13 +311,15 @@ impl Engine {
             }
             RequestKind::Run { config, systems } => {
                 let systems = run_config::parse_systems(systems, &available)?;
-                run_systems(config, &systems, should_continue)
+                run_systems(config, &systems, monitor.should_continue)
             }
-            RequestKind::Lessons | RequestKind::Lesson(_) | RequestKind::Answer(_) | RequestKind::Case(_) => {
+            RequestKind::Lessons
+            | RequestKind::Lesson(_)
+            | RequestKind::Results(_)
+            | RequestKind::Answer(_)
+            | RequestKind::Case(_) => {
                 let extension = self.extension.ok_or(EngineError::NoExtension)?;
-                extension
-                    .handle(&request.json, should_continue)
-                    .map_err(EngineError::Extension)
+                extension.handle(&request.json, monitor).map_err(EngineError::Extension)
             }
         }
     }

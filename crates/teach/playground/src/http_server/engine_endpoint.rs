@@ -1,15 +1,20 @@
 //! `POST /ask`: queues a request, and has the engine or the complete executable answer it.
+//!
+//! If the request accepts [`JSON_LINES`], a line for each [`RunProgress`] precedes the response.
 
 use super::{BodyError, acquire, json_error_response, read_json_body, text_response};
 use crate::complete_executable::{BackgroundBuild, BuildFn, BuildState, forward};
-use crate::engine::{Engine, EngineRequest, MAX_REQUEST_BYTES, error_response};
+use crate::engine::{Engine, EngineRequest, MAX_REQUEST_BYTES, RequestMonitor, RunProgress, error_response};
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
 use axum::response::Response;
+use futures_util::{StreamExt, stream};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinError;
 use tokio::time::error::Elapsed;
@@ -23,6 +28,8 @@ pub const MAX_CONCURRENT_LARGE_READS: usize = 4;
 const MAX_CONCURRENT_CHEAP_REQUESTS: usize = 2;
 /// The maximum time spent computing a response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+
+const JSON_LINES: &str = "application/x-ndjson";
 
 /// The engine of this process, and the executable that answers the requests that the engine cannot handle.
 #[derive(Clone)]
@@ -139,31 +146,79 @@ impl Drop for CancelOnDrop {
     }
 }
 
-pub(super) async fn handle_post(State(endpoint): State<EngineEndpoint>, request: Request) -> Response {
-    match endpoint.answer(request).await {
-        Ok(json) => text_response("application/json", json),
-        Err(error) => json_error_response(error.status(), &error.to_string()),
+/// A part of the answer to a request.
+enum Update {
+    Progress(RunProgress),
+    Finished(Result<String, NoAnswer>),
+}
+
+impl Update {
+    /// Returns the part as it is written to a body of [`JSON_LINES`]. Only progress ends with a line break.
+    fn into_line(self) -> String {
+        match self {
+            Update::Progress(progress) => progress.to_json_line() + "\n",
+            Update::Finished(Ok(json)) => json,
+            Update::Finished(Err(error)) => error_response(&error.to_string()),
+        }
     }
 }
 
+pub(super) async fn handle_post(State(endpoint): State<EngineEndpoint>, request: Request) -> Response {
+    let accepted = request.headers().get(header::ACCEPT);
+    let wants_progress = accepted.is_some_and(|media_type| media_type == JSON_LINES);
+
+    // The stream of updates owns the work, so a client that disconnects cancels it.
+    let (sender, receiver) = unbounded_channel();
+    let work = Box::pin(async move { endpoint.answer(request, &sender).await });
+    let mut updates = Box::pin(stream::unfold(Some((work, receiver)), move |state| async move {
+        let (mut work, mut receiver) = state?;
+        tokio::select! {
+            biased;
+            Some(progress) = receiver.recv(), if wants_progress => {
+                Some((Update::Progress(progress), Some((work, receiver))))
+            }
+            result = &mut work => Some((Update::Finished(result), None)),
+        }
+    }));
+
+    // The status is sent with the first update. Every error that the page handles by its status precedes the first run.
+    match updates.next().await.expect("the last update is the result") {
+        Update::Finished(Ok(json)) => text_response("application/json", json),
+        Update::Finished(Err(error)) => json_error_response(error.status(), &error.to_string()),
+        first @ Update::Progress(_) => {
+            let lines = stream::iter([first]).chain(updates).map(Update::into_line);
+            text_response(JSON_LINES, Body::from_stream(lines.map(Ok::<_, Infallible>)))
+        }
+    }
+}
+
+/// Passes on `progress`, unless the client has disconnected.
+fn report(sender: &UnboundedSender<RunProgress>, progress: RunProgress) {
+    let _ = sender.send(progress);
+}
+
 impl EngineEndpoint {
-    async fn answer(&self, request: Request) -> Result<Body, NoAnswer> {
+    async fn answer(&self, request: Request, progress: &UnboundedSender<RunProgress>) -> Result<String, NoAnswer> {
         let json = read_json_body(request, MAX_REQUEST_BYTES, Some(&self.queue.large)).await?;
         let request = match EngineRequest::parse(json) {
             Ok(request) => request,
             // An invalid request gets a normal error response, not an HTTP error.
-            Err(error) => return Ok(error_response(&error.to_string()).into()),
+            Err(error) => return Ok(error_response(&error.to_string())),
         };
 
         if self.backend.engine.can_handle(&request) {
-            self.answer_on_thread(request).await
+            self.answer_on_thread(request, progress.clone()).await
         } else {
-            self.answer_in_complete_executable(&request).await
+            self.answer_in_complete_executable(&request, progress).await
         }
     }
 
     /// Holds the permits until the thread finishes, even if the request is cancelled first.
-    async fn answer_on_thread(&self, request: EngineRequest) -> Result<Body, NoAnswer> {
+    async fn answer_on_thread(
+        &self,
+        request: EngineRequest,
+        sender: UnboundedSender<RunProgress>,
+    ) -> Result<String, NoAnswer> {
         let permits = self.queue.admit(&request).await?;
 
         let guard = CancelOnDrop(Arc::new(AtomicBool::new(true)));
@@ -171,15 +226,22 @@ impl EngineEndpoint {
         let engine = self.backend.engine;
         let work = tokio::task::spawn_blocking(move || {
             let _permits = permits;
-            engine.handle_cancellable(&request, &|| should_continue.load(Ordering::Relaxed))
+            let monitor = RequestMonitor {
+                should_continue: &|| should_continue.load(Ordering::Relaxed),
+                on_progress: &|progress| report(&sender, progress),
+            };
+            engine.handle_monitored(&request, monitor)
         });
 
-        let response = timeout(RESPONSE_TIMEOUT, work).await??;
-        Ok(response.into())
+        Ok(timeout(RESPONSE_TIMEOUT, work).await??)
     }
 
     /// Takes a place in the queue only after the build, so that the runs of the two stores do not wait for that.
-    async fn answer_in_complete_executable(&self, request: &EngineRequest) -> Result<Body, NoAnswer> {
+    async fn answer_in_complete_executable(
+        &self,
+        request: &EngineRequest,
+        sender: &UnboundedSender<RunProgress>,
+    ) -> Result<String, NoAnswer> {
         let is_local = self.audience == Audience::Local;
         if is_local {
             self.backend.complete.start();
@@ -193,7 +255,7 @@ impl EngineEndpoint {
         };
 
         let _permits = self.queue.admit(request).await?;
-        let response = timeout(RESPONSE_TIMEOUT, forward(&executable, request)).await??;
-        Ok(response.into())
+        let work = forward(&executable, request, |progress| report(sender, progress));
+        Ok(timeout(RESPONSE_TIMEOUT, work).await??)
     }
 }

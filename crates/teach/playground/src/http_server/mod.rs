@@ -224,13 +224,16 @@ fn router(endpoint: EngineEndpoint, prefix: &str, site_url: &str, extra_routes: 
         let file = move || async move { text_response(media_type, text) };
         router = router.route(&format!("{prefix}{path}"), get(file));
     }
-    for &(name, text) in html_page::SCRIPT_MODULES {
-        let module = move || async move { text_response("text/javascript", text) };
-        router = router.route(&format!("{prefix}/page/{name}"), get(module));
-    }
-    for &(name, text) in schism_report::slides::SCRIPT_MODULES {
-        let module = move || async move { text_response("text/javascript", text) };
-        router = router.route(&format!("{prefix}/slides/{name}"), get(module));
+    let module_directories = [
+        ("page", html_page::SCRIPT_MODULES),
+        ("slides", schism_report::slides::SCRIPT_MODULES),
+        ("lesson", crate::lesson_page::SCRIPT_MODULES),
+    ];
+    for (directory, modules) in module_directories {
+        for &(name, text) in modules {
+            let module = move || async move { text_response("text/javascript", text) };
+            router = router.route(&format!("{prefix}/{directory}/{name}"), get(module));
+        }
     }
 
     router

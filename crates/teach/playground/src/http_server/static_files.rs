@@ -1,6 +1,6 @@
 //! The embedded files of the playground's page.
 
-use crate::charts;
+use crate::lesson_page;
 use schism_report::html_page;
 
 pub(super) const INDEX: &str = include_str!("../../page/index.html");
@@ -29,13 +29,6 @@ pub(super) const STATIC_FILES: &[(&str, &str, &str)] = &[
     page_file!("headline.mjs", JAVASCRIPT),
     page_file!("lesson.css", CSS),
     page_file!("lesson.mjs", JAVASCRIPT),
-    page_file!("lesson_diagram.mjs", JAVASCRIPT),
-    page_file!("lesson_fields.mjs", JAVASCRIPT),
-    page_file!("lesson_form.mjs", JAVASCRIPT),
-    page_file!("lesson_progress.mjs", JAVASCRIPT),
-    page_file!("lesson_results.mjs", JAVASCRIPT),
-    page_file!("lesson_slides.mjs", JAVASCRIPT),
-    page_file!("lesson_text.mjs", JAVASCRIPT),
     page_file!("lesson_url.mjs", JAVASCRIPT),
     page_file!("main.mjs", JAVASCRIPT),
     page_file!("playground.css", CSS),
@@ -51,8 +44,6 @@ pub(super) const STATIC_FILES: &[(&str, &str, &str)] = &[
     ("/page/cluster.css", html_page::CLUSTER_CSS, CSS),
     ("/page/waterfall.css", html_page::WATERFALL_CSS, CSS),
     ("/page/raft.css", html_page::RAFT_CSS, CSS),
-    ("/report/evidence_charts.mjs", charts::EVIDENCE_MODULE, JAVASCRIPT),
-    ("/report/request_chart.mjs", charts::REQUEST_MODULE, JAVASCRIPT),
-    ("/report/charts.css", charts::CSS, CSS),
+    ("/lesson/story.css", lesson_page::STORY_CSS, CSS),
     ("/favicon.ico", "", "image/x-icon"),
 ];

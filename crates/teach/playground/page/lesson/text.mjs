@@ -16,10 +16,16 @@ export function renderChoice(name, text, index, answer = null) {
 }
 
 /**
+ * Prevents a line break between a number and a short unit.
+ * @param {string} text
+ */
+export const attachUnits = (text) => text.replaceAll(/(\d) (%|m?s\b)/g, "$1\u00a0$2");
+
+/**
  * Renders each text as a paragraph.
  * @param {string[]} texts
  */
-export const renderParagraphs = (texts) => texts.map((text) => buildElement("p", {}, text));
+export const renderParagraphs = (texts) => texts.map((text) => buildElement("p", {}, attachUnits(text)));
 
 /**
  * Renders texts as a bulleted list.
@@ -30,12 +36,4 @@ export const renderBullets = (texts) =>
     "ul",
     { class: "plain" },
     texts.map((text) => buildElement("li", {}, text)),
-  );
-
-/** Renders the explanation shown above a request chart. */
-export const renderRequestChartHelp = () =>
-  buildElement(
-    "p",
-    { class: "faint" },
-    "Each dot is a request: the x axis shows when it was issued, and the y axis its latency. The bars below count requests, with unserved ones in red. Click a dot for details.",
   );

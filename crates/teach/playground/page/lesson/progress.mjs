@@ -1,18 +1,33 @@
-// A student's place and answers in a lesson, which the browser keeps across reloads.
+// A student's place and answers in a lesson.
 
 /** @import { LessonResponse } from "#json" */
-/** @typedef {{ step: number, answers: (string | null)[], isAnswered: boolean }} ProgressState */
+/** @import { Answers } from "#lesson/types.d.ts" */
+/** @typedef {{ step: number, answers: Answers, hasRun: boolean }} ProgressState */
 
 /** @type {ProgressState} */
-const START = { step: 0, answers: [], isAnswered: false };
+const START = { step: 0, answers: [], hasRun: false };
 
-/** The progress in one lesson. If the browser denies access to its storage, it lasts only until a reload. */
+/** The progress in one lesson, which lasts until a reload. */
 export class LessonProgress {
-  #key;
   state = START;
+
+  /** @param {Partial<ProgressState>} changes */
+  update(changes) {
+    this.state = { ...this.state, ...changes };
+  }
+
+  reset() {
+    this.update(START);
+  }
+}
+
+/** Progress that the browser keeps across reloads, unless it denies access to its storage. */
+export class StoredProgress extends LessonProgress {
+  #key;
 
   /** @param {LessonResponse} lesson */
   constructor({ name, version, seed }) {
+    super();
     // The seed identifies the student, and determines the letters of the choices.
     this.#key = `schism lesson ${name} ${version} ${seed}`;
     try {
@@ -24,15 +39,11 @@ export class LessonProgress {
 
   /** @param {Partial<ProgressState>} changes */
   update(changes) {
-    this.state = { ...this.state, ...changes };
+    super.update(changes);
     try {
       localStorage.setItem(this.#key, JSON.stringify(this.state));
     } catch (error) {
       console.warn("Cannot store the answers:", error);
     }
-  }
-
-  reset() {
-    this.update(START);
   }
 }
