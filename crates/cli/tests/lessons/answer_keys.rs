@@ -81,7 +81,7 @@ fn incorrect_answer_key_is_detected() {
         // If the database can process all audit records concurrently, a bigger pool fixes the problem.
         (
             "pool-exhaustion",
-            "slow_concurrency = 100",
+            "slow_concurrency = 30",
             "slow_concurrency = 250",
             "Give the pool more connections",
         ),
@@ -106,7 +106,7 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
 
     let seed = 7;
     let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
-    let text = text.replace("slow_concurrency = 100", "slow_concurrency = 400");
+    let text = text.replace("slow_concurrency = 30", "slow_concurrency = 400");
     let mut file = LessonFile::parse("own.toml", &text)
         .unwrap()
         .with_shuffled_choices(seed);

@@ -8,7 +8,7 @@ use crate::exit;
 #[test]
 fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     let dir = TestDir::new();
-    let answer = student_answers("pool-exhaustion", "ada", "44", Choices::Correct);
+    let answer = student_answers("pool-exhaustion", "ada", "23", Choices::Correct);
     dir.run_expecting(
         exit::OK,
         &format!("lesson pool-exhaustion --student ada --out class --answer {answer}"),

@@ -109,12 +109,12 @@ fn requests_queue_only_during_the_retry_storm() {
         .traces
         .requests;
 
-    // The stall that starts the storm is at 12 s, so the first 10 s are undisturbed.
+    // The stall that starts the storm is at 4 s, so the first 3 s are undisturbed.
     let (before, after): (Vec<TracedRequest>, Vec<TracedRequest>) = storm
         .iter()
         .filter(|timeline| timeline.ended.is_some())
         .cloned()
-        .partition(|timeline| timeline.at < ScenarioTime::from_secs(10));
+        .partition(|timeline| timeline.at < ScenarioTime::from_secs(3));
 
     assert!(mean_ms(&before, SpanKind::Queueing) < 10.0);
     assert!(mean_ms(&after, SpanKind::Queueing) > 1000.0);

@@ -77,7 +77,7 @@ fn tamper_with_submissions(dir: &TestDir) {
 #[test]
 fn submission_with_lower_case_letters_is_graded() {
     let dir = TestDir::new();
-    let answers = student_answers("pool-exhaustion", "ada", "44", Choices::Correct);
+    let answers = student_answers("pool-exhaustion", "ada", "23", Choices::Correct);
     let submit = format!("lesson pool-exhaustion --student ada --out class --answer {answers}");
     dir.run_expecting(exit::OK, &submit);
 

@@ -76,7 +76,7 @@ fn answer_is_graded_and_yields_a_submission() {
     // 44 is a correct answer to the first question.
     let ada_seed = student_seed("ada", "pool-exhaustion");
     let right = find_choice_letter(&choices(ada_seed), |choice| choice.correct);
-    let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
+    let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["23", right]});
     let graded = send(&run);
     assert_eq!(graded["kind"], "answered", "{graded}");
     assert_eq!(graded["score"], 2, "{graded}");

@@ -89,7 +89,7 @@ fn parse_errors_give_location_and_allowed_values() {
         ("stall_s = ", "stal_s = ", "did you mean `stall_s`?"),
         ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
         ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
-        ("latency_ms = 5", "latency_ms = 18446744073709551615", "help: "),
+        ("latency_ms = 20", "latency_ms = 18446744073709551615", "help: "),
         (
             "model = \"retry-storm\"",
             "model = \"retry-strom\"",

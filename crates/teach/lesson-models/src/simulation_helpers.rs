@@ -280,32 +280,6 @@ pub(crate) fn paced_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, k
     arrivals
 }
 
-/// A part of a workload with a constant request rate.
-pub(crate) struct LoadPhase {
-    pub per_s: f64,
-    pub duration_s: f64,
-}
-
-/// Generates paced arrivals, followed by a surge with its own rate and duration. Each request gets a random kind below
-/// `kinds`.
-pub(crate) fn paced_arrivals_with_surge(
-    seed: u64,
-    normal: LoadPhase,
-    surge: LoadPhase,
-    kinds: u32,
-) -> Vec<RequestArrival> {
-    let stream = &mut workload_rng(seed);
-    let mut load = paced_arrivals(stream, normal.per_s, normal.duration_s, 0);
-
-    let surge_start = arrival_from_secs(normal.duration_s);
-    for mut arrival in paced_arrivals(stream, surge.per_s, surge.duration_s, 0) {
-        arrival.at += surge_start.since_start();
-        load.push(arrival);
-    }
-
-    assign_random_kinds(load, stream, kinds)
-}
-
 /// Generates a Poisson process of `per_s` requests per second, from time 0 to `until_s`.
 pub(crate) fn poisson_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, kind: u32) -> Vec<RequestArrival> {
     let mut at_s = 0.0;

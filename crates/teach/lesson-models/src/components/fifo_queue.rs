@@ -6,6 +6,7 @@ use schism_report::request_spans::SpanKind;
 use schism_sim::host::Host;
 use schism_trace::time::ScenarioTime;
 use std::cell::Cell;
+use std::ops::Range;
 use std::time::Duration;
 
 /// A FIFO queue, represented by the time at which its last job completes.
@@ -36,18 +37,27 @@ impl FifoQueue {
         let now = host.scenario_time();
         let until = self.enqueue(host, work);
 
-        if let Some(context) = request_tracing::current_context() {
-            let (kind, label) = if self.is_link {
-                (SpanKind::Transfer, "response transmission".to_string())
-            } else {
-                (SpanKind::Processing, format!("processing on {}", host.name()))
-            };
-            let start = until - work;
-            context.schedule_work(now..start, SpanKind::Queueing, &format!("queued on {}", host.name()));
-            context.schedule_work(start..until, kind, &label);
+        if self.is_link {
+            wait_for_job(host, until - work..until, SpanKind::Transfer, "response transmission").await;
+        } else {
+            run_scheduled_job(host, until - work..until).await;
         }
-
-        sleep_until(host, until).await;
         host.scenario_time() - now
     }
+}
+
+/// Waits for a job that is queued now and processed during `period`. The job stays in the trace even if the caller
+/// stops waiting.
+pub(crate) async fn run_scheduled_job(host: &Host, period: Range<ScenarioTime>) {
+    let label = format!("processing on {}", host.name());
+    wait_for_job(host, period, SpanKind::Processing, &label).await;
+}
+
+async fn wait_for_job(host: &Host, period: Range<ScenarioTime>, kind: SpanKind, label: &str) {
+    if let Some(context) = request_tracing::current_context() {
+        let queued = host.scenario_time()..period.start;
+        context.schedule_work(queued, SpanKind::Queueing, &format!("queued on {}", host.name()));
+        context.schedule_work(period.clone(), kind, label);
+    }
+    sleep_until(host, period.end).await;
 }

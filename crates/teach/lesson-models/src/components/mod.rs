@@ -10,7 +10,7 @@ mod request_log;
 mod server_picker;
 mod shared_state;
 
-pub(crate) use fifo_queue::FifoQueue;
+pub(crate) use fifo_queue::{FifoQueue, run_scheduled_job};
 pub(crate) use request_log::RequestLog;
 pub(crate) use server_picker::{BalancingPolicy, HealthCheck, ServerPicker, balancer_name, server_name};
 pub(crate) use shared_state::LessonSim;

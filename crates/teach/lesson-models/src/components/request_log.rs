@@ -1,7 +1,7 @@
 //! The request log of a run.
 
 use super::super::evidence_tables::{percent, percentile_ms};
-use super::super::simulation_helpers::Period;
+use super::super::simulation_helpers::{Period, time_from_secs};
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
@@ -42,6 +42,11 @@ impl<D: Copy> RequestLog<D> {
         RequestLog(self.iter().copied().filter(keep).collect())
     }
 
+    /// Returns the first `count` requests.
+    pub(crate) fn first(&self, count: usize) -> RequestLog<D> {
+        RequestLog(self.iter().copied().take(count).collect())
+    }
+
     /// Returns the requests that started in a period.
     pub(crate) fn offered_in(&self, period: Period) -> RequestLog<D> {
         self.filter(|request| period.contains(request.at))
@@ -50,6 +55,12 @@ impl<D: Copy> RequestLog<D> {
     /// Returns the requests that ended in a period.
     pub(crate) fn ended_in(&self, period: Period) -> RequestLog<D> {
         self.filter(|request| request.ended.is_some_and(|ended| period.contains(ended)))
+    }
+
+    /// Returns the requests that have started but not ended when a period ends.
+    pub(crate) fn unfinished_after(&self, period: Period) -> RequestLog<D> {
+        let end = time_from_secs(period.until_s);
+        self.filter(|request| request.at < end && request.ended.is_none_or(|ended| ended >= end))
     }
 
     pub(crate) fn served(&self) -> RequestLog<D> {

@@ -3,17 +3,10 @@
 use super::super::http::get_ok;
 use super::super::simulation_helpers::{random_delay, sleep_until};
 use schism_sim::host::Host;
-use schism_trace::rng;
 use schism_trace::time::ScenarioTime;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-
-/// The number of virtual nodes per server on the consistent hashing ring.
-const VIRTUAL_NODES: u64 = 100;
-/// The domain separators for hashing client addresses and ring points.
-const ADDRESS_DOMAIN: u64 = 1;
-const RING_DOMAIN: u64 = 2;
 
 /// A load-balancing policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,36 +15,6 @@ pub(crate) enum BalancingPolicy {
     RoundRobin,
     /// The server with the fewest requests in flight. Ties are broken round-robin.
     LeastConnections,
-    /// The hash of the client's address, modulo the number of servers.
-    IpHash,
-    /// The first server on the ring after the hash of the client's address.
-    ConsistentHash,
-}
-
-impl BalancingPolicy {
-    /// Returns whether the server depends only on the client's address.
-    pub(crate) fn is_hashing(self) -> bool {
-        matches!(self, BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash)
-    }
-
-    /// Picks a server by hashing the client's address, or returns `None` if the policy does not hash. `candidates` must
-    /// not be empty.
-    pub(crate) fn pick_by_address(self, client: u32, candidates: &[usize]) -> Option<usize> {
-        let address = rng::hash(ADDRESS_DOMAIN, &[u64::from(client)]);
-        match self {
-            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => None,
-            BalancingPolicy::IpHash => Some(candidates[(address % candidates.len() as u64) as usize]),
-            BalancingPolicy::ConsistentHash => {
-                let points = candidates.iter().flat_map(|server| {
-                    (0..VIRTUAL_NODES).map(|point| (rng::hash(RING_DOMAIN, &[*server as u64, point]), *server))
-                });
-                // Minimize the clockwise distance from the address to the point.
-                points
-                    .min_by_key(|(point, _)| point.wrapping_sub(address))
-                    .map(|(_, server)| server)
-            }
-        }
-    }
 }
 
 /// Returns the host name of the server with the given index.
@@ -105,17 +68,14 @@ impl ServerPicker {
         self.excluded_until[server].set(until);
     }
 
-    /// Picks one of `candidates` for a client. The request counts as in flight until [`ServerPicker::finish_request`]. If there
-    /// are no candidates, a non-hashing policy picks the next server in round-robin order.
-    pub(crate) fn pick(&self, client: u32, candidates: &[usize]) -> usize {
+    /// Picks one of `candidates`, or the next server in round-robin order if there are none. The request counts as in
+    /// flight until [`ServerPicker::finish_request`].
+    pub(crate) fn pick(&self, candidates: &[usize]) -> usize {
         let picked = match self.policy {
             BalancingPolicy::RoundRobin => self.round_robin_order(candidates).next(),
             BalancingPolicy::LeastConnections => self
                 .round_robin_order(candidates)
                 .min_by_key(|server| self.in_flight[*server].get()),
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
-                self.policy.pick_by_address(client, candidates)
-            }
         };
         self.start(picked.unwrap_or(self.next.get()))
     }
@@ -123,23 +83,6 @@ impl ServerPicker {
     /// Picks the next server in round-robin order, regardless of policy and exclusions.
     pub(crate) fn next(&self) -> usize {
         self.start(self.next.get())
-    }
-
-    /// Samples two of `candidates` and picks the one with fewer requests in flight (the power of two choices).
-    pub(crate) fn pick_of_two(&self, host: &Host, candidates: &[usize]) -> usize {
-        if candidates.len() < 2 {
-            return self.pick(0, candidates);
-        }
-
-        let candidates: Vec<usize> = self.round_robin_order(candidates).collect();
-        let first = host.random_below(candidates.len() as u64) as usize;
-        // The offset is neither 0 nor a full turn, so the two servers differ.
-        let offset = 1 + host.random_below(candidates.len() as u64 - 1) as usize;
-        let second = (first + offset) % candidates.len();
-
-        let load = |server: &usize| self.in_flight[*server].get();
-        let less_loaded = std::cmp::min_by_key(candidates[first], candidates[second], load);
-        self.start(less_loaded)
     }
 
     fn round_robin_order(&self, candidates: &[usize]) -> impl Iterator<Item = usize> {
@@ -198,37 +141,19 @@ mod tests {
     #[test]
     fn round_robin_cycles_and_skips_unavailable_servers() {
         let picker = ServerPicker::new(BalancingPolicy::RoundRobin, 4, 0);
-        let picked: Vec<_> = (0..5).map(|client| picker.pick(client, &ALL)).collect();
+        let picked: Vec<_> = (0..5).map(|_| picker.pick(&ALL)).collect();
         assert_eq!(picked, [0, 1, 2, 3, 0]);
-        assert_eq!([0, 1, 2].map(|client| picker.pick(client, &[0, 2])), [2, 0, 2]);
+        assert_eq!([0, 1, 2].map(|_| picker.pick(&[0, 2])), [2, 0, 2]);
     }
 
     #[test]
     fn least_connections_picks_fewest_in_flight() {
         let picker = ServerPicker::new(BalancingPolicy::LeastConnections, 4, 0);
-        let picked: Vec<_> = (0..8).map(|client| picker.pick(client, &ALL)).collect();
+        let picked: Vec<_> = (0..8).map(|_| picker.pick(&ALL)).collect();
         assert_eq!(picked, [ALL, ALL].concat());
 
         picker.finish_request(2);
         picker.finish_request(2);
-        assert_eq!([8, 9].map(|client| picker.pick(client, &ALL)), [2, 2]);
-    }
-
-    #[test]
-    fn removing_a_server_remaps_few_clients_only_with_consistent_hashing() {
-        let moved = |policy: BalancingPolicy| {
-            let stays = (0..1000)
-                .filter(|client| policy.pick_by_address(*client, &ALL) == policy.pick_by_address(*client, &ALL[..3]));
-            1000 - stays.count()
-        };
-
-        let moved_by_ip_hash = moved(BalancingPolicy::IpHash);
-        assert!((700..800).contains(&moved_by_ip_hash), "{moved_by_ip_hash}");
-
-        let on_removed = (0..1000)
-            .filter(|client| BalancingPolicy::ConsistentHash.pick_by_address(*client, &ALL) == Some(3))
-            .count();
-        assert_eq!(moved(BalancingPolicy::ConsistentHash), on_removed);
-        assert!((200..300).contains(&on_removed), "{on_removed}");
+        assert_eq!([8, 9].map(|_| picker.pick(&ALL)), [2, 2]);
     }
 }
