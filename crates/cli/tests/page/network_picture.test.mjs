@@ -138,6 +138,11 @@ function checkFlow(picture, run, { spans, ends }, fromUs, timeUs) {
     }
   }
 
+  const labelled = findAll(picture, "data-fault").flatMap(textsOf);
+  for (const { text, from_us: startUs, until_us: endUs } of run.faults) {
+    if (startUs < timeUs && timeUs < endUs) assert.ok(labelled.includes(text), `no label "${text}" at ${timeUs} µs`);
+  }
+
   const ended = ends.filter(({ end }) => fromUs < end && end <= timeUs);
   for (const [outcome, served] of Object.entries({ served: 1, failed: 0 })) {
     const text = textsOf(picture).find((candidate) => new RegExp(`^[\\d,]+ .*${outcome}$`).test(candidate));

@@ -139,6 +139,14 @@ export interface FlowFrame {
   t: number;
 }
 
+export interface SequenceRow extends Period {
+  kind: "message" | "note" | "fault" | "served" | "failed" | "omission";
+  text: string;
+  /** The sender and the receiver, or the part or link that the row is about. */
+  parts: number[];
+  span?: Span;
+}
+
 export interface LegendEntry {
   text: string;
   /** The longest text that the entry will have, if that changes. */

@@ -21,13 +21,8 @@ const CHART_HEIGHTS = [1.8, 2.4, 3.2];
 export const FLOW_VIEW = {
   arrange(slide, area, em) {
     const panels = trafficOf(slide);
-    /** @param {boolean} hasNoun */
-    const measureLegends = (hasNoun) => {
-      const legends = panels.map((_, panel) => legendOf(panels, panel, slide.until, hasNoun));
-      return legendHeight(legends, area.width, em);
-    };
-    const legendsHeight = measureLegends(false);
-    const hasNoun = measureLegends(true) === legendsHeight;
+    const legends = panels.map((_, panel) => legendOf(panels, panel, slide.until));
+    const legendsHeight = legendHeight(legends, area.width, em);
 
     // The chart gets the height that the parts do not need.
     const candidates = CHART_HEIGHTS.map((height) => divideArea(panels, area, height * em, legendsHeight, em));
@@ -54,7 +49,7 @@ export const FLOW_VIEW = {
           paintParts(pen, frame),
           paintLinkLabels(pen, frame),
           paintArrivals(pen, frame),
-          paintLegend(pen, legendOf(panels, panel, t, hasNoun), legend),
+          paintLegend(pen, legendOf(panels, panel, t), legend),
           paintAxis(pen, chart, { period: slide, origin, faults, t }),
           paintBins(pen, frame, chart, fullBin),
         ];
@@ -100,17 +95,16 @@ function divideArea(panels, area, chartHeight, legendsHeight, em) {
  * @param {Traffic[]} panels
  * @param {number} panel
  * @param {number} t
- * @param {boolean} hasNoun
  * @returns {LegendEntry[]}
  */
-function legendOf(panels, panel, t, hasNoun) {
+function legendOf(panels, panel, t) {
   const { outcomes, markers, excerpt } = panels[panel];
   const shown = OUTCOMES.filter((outcome) => outcome === "served" || outcomes[outcome][0] <= t);
   const counts = shown.map((outcome) => {
     /** @param {number} count */
     const describe = (count) => {
       // The noun is a plural.
-      const noun = hasNoun && outcome === "served" && count !== 1 && excerpt.noun;
+      const noun = outcome === "served" && count !== 1 && excerpt.noun;
       return [formatNumber(count), noun, outcome].filter(Boolean).join(" ");
     };
     return {

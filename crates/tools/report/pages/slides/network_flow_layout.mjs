@@ -1,6 +1,6 @@
 // Places the parts of a run in columns, and routes the links between them.
 import { cardHeight, layoutCard, MIN_CARD_HEIGHT, measureCard, sum } from "#slides/network_cards.mjs";
-import { placeText } from "#slides/network_shapes.mjs";
+import { placeBadge } from "#slides/network_shapes.mjs";
 import { centreOf, pointOnCurve } from "#viewer/cluster_layout.mjs";
 import { textWidth } from "#viewer/cluster_shapes.mjs";
 
@@ -59,10 +59,10 @@ export function layoutFlow(traffic, area, em) {
       if (hasFault) y += BADGE_HEIGHT * em;
       const box = { x, y, width, height: heights[row] };
 
-      const texts = faults.filter((fault) => fault.part === part && fault.to === null).map(({ text }) => `${text}  `);
+      const texts = faults.filter((fault) => fault.part === part && fault.to === null).map(({ text }) => text);
       const [widest = ""] = texts.sort((a, b) => textWidth({ em }, b) - textWidth({ em }, a));
       const above = { x: x + width / 2, y: y - (BADGE_HEIGHT - 0.6) * em };
-      const badge = placeText({ em }, widest, above, { ...area, x: left, width: right - left });
+      const badge = placeBadge({ em }, widest, above, { ...area, x: left, width: right - left });
 
       cards[part] = { ...layoutCard(contents, box, em), badge };
       y += box.height + rowGap;

@@ -2,7 +2,7 @@
 import { sum } from "#slides/network_cards.mjs";
 import { pointOnPath } from "#slides/network_flow_layout.mjs";
 import { faultsAt, progressOf } from "#slides/network_run.mjs";
-import { paintDots, paintOutcome, placeText, round } from "#slides/network_shapes.mjs";
+import { paintDots, paintOutcome, placeBadge, placeText, round } from "#slides/network_shapes.mjs";
 import { countUntil, isDelivered, markerOf } from "#slides/network_traffic.mjs";
 import { overlaps } from "#viewer/cluster_message_painter.mjs";
 import { badge, dashes, emphasis, label } from "#viewer/cluster_shapes.mjs";
@@ -11,9 +11,12 @@ import { shape } from "#viewer/svg_tree.mjs";
 /** @import { Dot, Fault, FlowFrame, Link } from "#slides/network.d.ts" */
 /** @import { Curve, Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
+/** @typedef {(candidates: Box[]) => Box | undefined} TakeBox Reserves the first of the boxes that is free. */
 
 /** The most lost messages that are drawn on one link. */
 const MAX_CROSSES = 4;
+/** The distances from a link at which the label of its fault may be, in multiples of the font size. */
+const BADGE_DISTANCES = [1.2, 2, 3, 4, 5, 6, 0];
 
 /**
  * @param {FlowFrame} frame
@@ -109,57 +112,83 @@ export function shareOf({ uses, alternatives }, t) {
  * @param {FlowFrame} frame
  */
 export function paintLinkLabels(pen, frame) {
-  const { theme, em } = pen;
-  const { traffic, layout, area, t } = frame;
-  const texts = layout.cards.flatMap((card) => [card.name.box, ...card.trays.map(({ caption }) => caption?.box)]);
-  const faulty = traffic.excerpt.faults.filter(({ to }) => to === null).map(({ part }) => layout.cards[part].badge);
-  const taken = [...texts.filter(Boolean), ...faulty];
+  const { traffic, layout, area } = frame;
+  const names = layout.cards.map(({ name }) => name.box);
+  const captions = layout.cards.flatMap(({ trays }) => trays.flatMap(({ caption }) => caption?.box ?? []));
+  const badges = traffic.excerpt.faults.filter(({ to }) => to === null).map(({ part }) => layout.cards[part].badge);
+  const taken = [...names, ...captions, ...badges];
 
-  /** @param {Box} box */
-  const isBesideCards = (box) => !layout.cards.some((card) => overlaps(box, card.box));
-  /** @type {(candidates: Box[]) => Box | undefined} */
+  const top = area.y - 0.2 * pen.em;
+  const bottom = area.y + area.height + 0.3 * pen.em;
+  /** @type {TakeBox} */
   const take = (candidates) => {
-    const inside = candidates.filter(
-      ({ y, height }) => y >= area.y - 0.2 * em && y + height <= area.y + area.height + 0.3 * em,
-    );
-    const free = inside.filter((box) => !taken.some((other) => overlaps(box, other)));
-    const box = free.find(isBesideCards) ?? free[0];
+    const inside = candidates.filter(({ y, height }) => top <= y && y + height <= bottom);
+    const box = inside.find((candidate) => !taken.some((other) => overlaps(candidate, other)));
     if (box) taken.push(box);
     return box;
   };
 
-  const faults = traffic.links.map((link, index) => {
-    const fault = faultOf(frame, link);
-    if (!fault) return null;
-
-    const middle = pointOnPath(layout.paths[index], 0.5);
-    // The side that faces away from the middle of the picture has fewer other links.
-    const outward = middle.y > area.y + area.height / 2 + em ? em : -em;
-    const offsets = [1.2, 2, 3, 4, 5, 6, 0].flatMap((offset) => [offset * outward, -offset * outward]);
-    const box = take(
-      offsets.map((offset) => placeText(pen, `${fault.text}  `, { ...middle, y: middle.y + offset }, area)),
-    );
-    if (!box) return null;
-    const pointer = shape("path", { d: `M${middle.x} ${middle.y}V${box.y + box.height / 2}`, stroke: theme.bad });
-    return [pointer, badge(pen, { text: fault.text, tone: "bad" }, box)];
-  });
-
-  const shares = traffic.links.map((link, index) => {
-    const text = shareOf(link, t);
-    if (!text) return null;
-
-    const end = layout.paths[index].at(-1).at(-1);
-    const centred = placeText(pen, text, end, area);
-    const beside = { ...centred, x: end.x - centred.width - 0.1 * em };
-    const candidates = [0, -1, 1].map((offset) => ({ ...beside, y: beside.y + offset * 1.2 * em }));
-    const box = take(candidates.filter(isBesideCards));
-    if (!box) return null;
-    return shape(
-      "g",
-      { "data-share": link.ends.join(" "), ...emphasis({ isDimmed: traffic.excerpt.isDimmed[link.ends[1]] }) },
-      shape("rect", { ...box, rx: 0.4 * em, fill: theme.paper, opacity: 0.85 }),
-      label(pen, text, box, { fill: theme.ink }),
-    );
-  });
+  const faults = traffic.links.map((_, index) => paintFault(pen, frame, index, take));
+  const shares = traffic.links.map((_, index) => paintShare(pen, frame, index, take));
   return [faults, shares];
+}
+
+/**
+ * @param {FlowFrame} frame
+ * @param {Box} box
+ */
+const isBesideCards = ({ layout }, box) => !layout.cards.some((card) => overlaps(box, card.box));
+
+/**
+ * Paints the label of a link's fault above or below its middle, with a line to it.
+ * @param {Pen} pen
+ * @param {FlowFrame} frame
+ * @param {number} index
+ * @param {TakeBox} take
+ */
+function paintFault(pen, frame, index, take) {
+  const { theme, em } = pen;
+  const { traffic, layout, area } = frame;
+  const fault = faultOf(frame, traffic.links[index]);
+  if (!fault) return null;
+
+  const middle = pointOnPath(layout.paths[index], 0.5);
+  // The side that faces away from the middle of the picture has fewer other links.
+  const outward = middle.y > area.y + area.height / 2 + em ? em : -em;
+  const heights = BADGE_DISTANCES.flatMap((distance) => [middle.y + distance * outward, middle.y - distance * outward]);
+  const candidates = heights.map((y) => placeBadge(pen, fault.text, { ...middle, y }, area));
+  const box = take(candidates.filter((candidate) => isBesideCards(frame, candidate))) ?? take(candidates);
+  if (!box) return null;
+
+  const pointer = shape("path", { d: `M${middle.x} ${middle.y}V${box.y + box.height / 2}`, stroke: theme.bad });
+  return shape("g", { "data-fault": "" }, pointer, badge(pen, { text: fault.text, tone: "bad" }, box));
+}
+
+/**
+ * Paints the share of a link at its end.
+ * @param {Pen} pen
+ * @param {FlowFrame} frame
+ * @param {number} index
+ * @param {TakeBox} take
+ */
+function paintShare(pen, frame, index, take) {
+  const { theme, em } = pen;
+  const { traffic, layout, area, t } = frame;
+  const link = traffic.links[index];
+  const text = shareOf(link, t);
+  if (!text) return null;
+
+  const end = layout.paths[index].at(-1).at(-1);
+  const centred = placeText(pen, text, end, area);
+  const x = end.x - centred.width - 0.1 * em;
+  const candidates = [0, -1, 1].map((lines) => ({ ...centred, x, y: centred.y + lines * centred.height }));
+  const box = take(candidates.filter((candidate) => isBesideCards(frame, candidate)));
+  if (!box) return null;
+
+  return shape(
+    "g",
+    { "data-share": link.ends.join(" "), ...emphasis({ isDimmed: traffic.excerpt.isDimmed[link.ends[1]] }) },
+    shape("rect", { ...box, rx: 0.4 * em, fill: theme.paper, opacity: 0.85 }),
+    label(pen, text, box, { fill: theme.ink }),
+  );
 }

@@ -36,7 +36,7 @@ export function paintPart(pen, card, { part, fault, isDimmed, t }) {
     card.icon && paintIcon(part.kind, card.icon, fault ? theme.bad : theme.ink),
     paintLines(pen, card.name.lines, card.name.box, { fill: theme.ink, isBold: true, align: card.name.align }),
     card.trays.map((placement) => paintTray(pen, placement, t)),
-    fault && badge(pen, { text: fault.text, tone: "bad" }, card.badge),
+    fault && shape("g", { "data-fault": "" }, badge(pen, { text: fault.text, tone: "bad" }, card.badge)),
   );
 }
 
@@ -90,9 +90,12 @@ function layoutCells(tray, box, em) {
   /** @param {number} rows */
   const pitchOf = (rows) => Math.min(maxPitch, height / rows, width / Math.ceil(wanted / rows));
   const maxRows = Math.max(1, Math.floor(height / (MIN_PITCH * em)));
+  // A full rectangle is worth slightly smaller dots.
+  /** @param {number} rows */
+  const meritOf = (rows) => pitchOf(rows) * (tray.scale % rows === 0 ? 1.2 : 1);
   let rows = 1;
   for (let candidate = 2; candidate <= maxRows; candidate++) {
-    if (pitchOf(candidate) > pitchOf(rows)) rows = candidate;
+    if (pitchOf(rows) < MIN_PITCH * em || meritOf(candidate) > meritOf(rows)) rows = candidate;
   }
 
   const pitch = Math.max(pitchOf(rows), Math.min(MIN_PITCH * em, height, width));

@@ -1,25 +1,16 @@
-// The sequence view: a lifeline for each part, and a row for each message, wait, fault and outcome. The rows are in the
-// order of time, but not to scale.
-import { formatDuration, timeFormatOf } from "#slides/network_axis.mjs";
+// The sequence view: a lifeline for each part, with arrows and notes between them. Its rows are not to scale.
+import { timeFormatOf } from "#slides/network_axis.mjs";
 import { layoutIconAndName, sum, wrapLabel } from "#slides/network_cards.mjs";
-import { cachedBySlide, excerptsOf, messagesOf, progressOf } from "#slides/network_run.mjs";
-import { kindColour, paintIcon, paintLines, paintOutcome, placeText } from "#slides/network_shapes.mjs";
+import { excerptsOf, progressOf } from "#slides/network_run.mjs";
+import { isShown, rowsOf } from "#slides/network_sequence_rows.mjs";
+import { kindColour, paintIcon, paintLines, paintOutcome, placeBadge, placeText } from "#slides/network_shapes.mjs";
 import { badge, dashes, emphasis, label, textWidth } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
-/** @import { Excerpt, Fault, Period, Request, Span, View } from "#slides/network.d.ts" */
-/** @import { Slide } from "#slides/types.d.ts" */
+/** @import { Excerpt, SequenceRow as Row, View } from "#slides/network.d.ts" */
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
-/**
- * @typedef {object} RowContents
- * @property {"message" | "note" | "fault" | "served" | "failed" | "omission"} kind
- * @property {string} text
- * @property {number[]} parts The sender and the receiver, or the one part that the row is about.
- * @property {Span} [span]
- * @typedef {Period & RowContents} Row
- * @typedef {{ xs: Map<number, number>, bounds: Box, spacing: number }} Lifelines
- */
+/** @typedef {{ xs: Map<number, number>, bounds: Box, spacing: number }} Lifelines */
 
 // Lengths are in multiples of the font size.
 const ROW_HEIGHT = 1.4;
@@ -70,12 +61,10 @@ export const SEQUENCE_VIEW = {
           if (!isShown(row, slide, t)) return null;
 
           // The clock shows when each step ends.
-          const time =
-            row.until <= t && row.kind !== "fault"
-              ? formatPrecisely(row.until - excerpt.requests[0].from)
-              : previousTime;
-          const clockLabel =
-            time !== previousTime && label(pen, time, { ...clock, y: y - 1.1 * em, height: em }, clockStyle);
+          const hasEnded = row.until <= t && row.kind !== "fault";
+          const time = hasEnded ? formatPrecisely(row.until - excerpt.requests[0].from) : previousTime;
+          const clockBox = { ...clock, y: y - 1.1 * em, height: em };
+          const clockLabel = time !== previousTime && label(pen, time, clockBox, clockStyle);
           previousTime = time;
 
           const isDimmed = row.parts.length > 0 && row.parts.every((part) => excerpt.isDimmed[part]);
@@ -100,101 +89,8 @@ export const SEQUENCE_VIEW = {
   },
 };
 
-/**
- * Returns whether a row has appeared by time `t`. An instant appears after its time, so that the start of a slide shows
- * nothing of what follows.
- * @param {Row} row
- * @param {Period} slide
- * @param {number} t
- */
-const isShown = ({ from, until, kind }, slide, t) => from < t || (until <= t && (kind === "fault" || t >= slide.until));
-
 /** @param {Row[]} rows */
 const heightOf = (rows) => sum(rows.map(({ text }) => (text ? ROW_HEIGHT : BARE_ROW_HEIGHT)));
-
-/**
- * Returns the rows of each panel.
- * @type {(slide: Slide) => Row[][]}
- */
-const rowsOf = cachedBySlide((slide) =>
-  excerptsOf(slide).map(({ requests, faults }) => {
-    /** @param {Row} row */
-    const isDuringSlide = (row) =>
-      (slide.from <= row.from || slide.from < row.until) && isShown(row, slide, slide.until);
-    const rows = requests.flatMap((request) => rowsOfRequest(request, slide)).filter(isDuringSlide);
-
-    const involved = new Set(rows.flatMap(({ parts }) => parts));
-    const faultRows = faults.flatMap((fault) => rowsOfFault(fault, slide));
-    const relevant = faultRows.filter(({ parts }) => parts.every((part) => involved.has(part)));
-    return withoutRepeatedLabels([...relevant, ...rows].sort((a, b) => sortTime(a) - sortTime(b)));
-  }),
-);
-
-/**
- * A wait follows whatever happens during it, because the clock shows its end.
- * @param {Row} row
- */
-const sortTime = ({ kind, from, until }) => (kind === "note" ? until : from);
-
-/**
- * Removes the label of each message that repeats the one before it.
- * @param {Row[]} rows
- */
-const withoutRepeatedLabels = (rows) =>
-  rows.map((row, index) => {
-    const previous = rows[index - 1];
-    const isRepeated = row.kind === "message" && previous?.text === row.text && `${previous.parts}` === `${row.parts}`;
-    return isRepeated ? { ...row, text: "" } : row;
-  });
-
-/**
- * @param {Fault} fault
- * @param {Period} slide
- * @returns {Row[]}
- */
-function rowsOfFault({ from, until, text, part, to }, slide) {
-  const parts = to === null ? [part] : [part, to];
-  const start = Math.max(from, slide.from);
-
-  /** @type {Row[]} */
-  const rows = [{ kind: "fault", from: start, until: start, text, parts }];
-  if (until < slide.until) rows.push({ kind: "note", from: until, until, text: "recovered", parts });
-  return rows;
-}
-
-/**
- * @param {Request} request
- * @param {Period} slide
- */
-function rowsOfRequest({ spans, outcome, from, until }, slide) {
-  const rows = spans.flatMap((span) => rowsOfSpan(span, slide));
-  if (outcome !== "unfinished" && spans.length > 0) {
-    const text = `${outcome} after ${formatDuration(until - from)}`;
-    rows.push({ kind: outcome, from: until, until, text, parts: [spans[0].type.from] });
-  }
-  return rows;
-}
-
-/**
- * @param {Span} span
- * @param {Period} slide
- * @returns {Row[]}
- */
-function rowsOfSpan(span, slide) {
-  const { from, type } = span;
-  if (type.from === type.to) {
-    const until = Math.max(from, Math.min(span.until, slide.until));
-    const text = from < until ? `${type.label}, ${formatDuration(until - from)}` : type.label;
-    return [{ kind: "note", from, until, text, parts: [type.from], span }];
-  }
-
-  return messagesOf(span).map((message) => {
-    // The cross replaces the tracer's explanation, which follows a colon.
-    const text = type.kind === "lost" ? message.label.split(": ")[0] : message.label;
-    const parts = [message.sender, message.receiver];
-    return { kind: "message", from: message.from, until: message.until, text, parts, span };
-  });
-}
 
 /**
  * Returns rows that are at most `room` high. If not all of them fit, one row counts those in the middle.
@@ -300,7 +196,7 @@ function paintRow(pen, row, box, { xs, spacing }, t) {
   // The fault of a link is next to its far end, where messages are lost.
   const [start = box.x + box.width / 2, end = start] = ends;
   const x = end - (Math.sign(end - start) * spacing) / 2;
-  const textBox = placeText(pen, `${row.text}  `, { x, y: box.y + box.height - 0.62 * pen.em }, box);
+  const textBox = placeBadge(pen, row.text, { x, y: box.y + box.height - 0.62 * pen.em }, box);
   if (row.kind === "served") return badge(pen, { text: row.text, tone: "good" }, textBox);
   if (row.kind === "failed" || row.kind === "fault") return badge(pen, { text: row.text, tone: "bad" }, textBox);
 
@@ -333,12 +229,9 @@ function paintMessage(pen, row, box, [start, end], t) {
 
   const back = Math.sign(start - end) * 0.55 * em;
   const arrowhead = shape("path", { d: `M${tip} ${y}l${back} ${-0.24 * em}v${0.48 * em}z`, fill: colour });
-  const textBox = placeText(
-    pen,
-    row.text,
-    { x: start + ((end - start) * (isLost ? LOST_AT - 0.1 : 1)) / 2, y: y - 0.62 * em },
-    box,
-  );
+  // The label of a lost message keeps away from its cross.
+  const labelAt = isLost ? 0.4 : 0.5;
+  const textBox = placeText(pen, row.text, { x: start + (end - start) * labelAt, y: y - 0.62 * em }, box);
   const line = {
     stroke: colour,
     "stroke-width": 0.1 * em,

@@ -152,6 +152,12 @@ export function placeText(pen, text, centre, bounds) {
 }
 
 /**
+ * Like `placeText`, with a margin for an outline.
+ * @type {typeof placeText}
+ */
+export const placeBadge = (pen, text, centre, bounds) => placeText(pen, ` ${text} `, centre, bounds);
+
+/**
  * Returns the box of each entry of a legend that starts at the origin and wraps at `width`.
  * @param {LegendEntry[]} entries
  * @param {number} width

@@ -60,7 +60,7 @@ export const WATERFALL_VIEW = {
 
         const heading = { x: area.x + area.width - 2 * em, y: chart.y - LINE * em, width: 2 * em, height: LINE * em };
         return [
-          layout.hasLegend && paintLegend(pen, newEntries(slide, layout.panels, panel, t), legend),
+          layout.hasLegend && paintLegend(pen, legendOf(slide, layout.panels, panel, t), legend),
           layout.hasText && label(pen, timeFormatOf(slide).unit, heading, { fill: pen.theme.faint, align: "right" }),
           paintAxis(pen, chart, { period: slide, origin: slide.from, faults: excerpt.faults, t }),
           rows,
@@ -98,7 +98,7 @@ function layOut(slide, area, em) {
   let top = (LINE + 0.2) * em;
   let panels = rowsOf(slide, area.height - top - LINE * em, em);
   /** @type {() => LegendEntry[][]} */
-  const legends = () => panels.map((_, panel) => newEntries(slide, panels, panel, slide.until));
+  const legends = () => panels.map((_, panel) => legendOf(slide, panels, panel, slide.until));
   while (hasLegend && legendHeight(legends(), legend.width, em) > top) {
     top += LINE * em;
     panels = rowsOf(slide, area.height - top - LINE * em, em);
@@ -111,7 +111,7 @@ function layOut(slide, area, em) {
 
   const namesWidth = Math.max(...panels.flat().map(({ name }) => 0.95 * textWidth({ em }, name)));
   const left = isSingle ? Math.min(0.48 * area.width, namesWidth) : Number(hasClasses) * em;
-  const right = (hasText ? 3.9 : 1) * em;
+  const right = (hasText ? 4.1 : 1) * em;
   const chart = { x: area.x + left, y: area.y + top, width: area.width - left - right, height: rowHeight * rowCount };
 
   const isComplete = panels.every((rows, panel) => rows.length >= excerpts[panel].requests.length);
@@ -170,14 +170,12 @@ function spanRows(slide, request, maxRows) {
   /** @param {(span: Span) => string} nameOf */
   const groupBy = (nameOf) => [...Map.groupBy(spans, nameOf)].map(([name, group]) => ({ name, spans: group }));
 
-  const hasStages = spans.some(({ type }) => type.stage);
-  const separate = hasStages
-    ? groupBy(({ type }) => type.stage || type.label)
-    : spans.map((span) => ({ name: span.type.label, spans: [span] }));
-  const fitting = hasStages
-    ? separate
-    : [separate, groupBy(({ type }) => type.label)].find((rows) => rows.length < maxRows);
-  return [...(fitting ?? groupBy(({ type }) => KIND_NAMES[type.kind])), { name: "total", spans, request }];
+  const total = { name: "total", spans, request };
+  if (spans.some(({ type }) => type.stage)) return [...groupBy(({ type }) => type.stage || type.label), total];
+
+  const separate = spans.map((span) => ({ name: span.type.label, spans: [span] }));
+  const fitting = [separate, groupBy(({ type }) => type.label)].find((rows) => rows.length < maxRows);
+  return [...(fitting ?? groupBy(({ type }) => KIND_NAMES[type.kind])), total];
 }
 
 /**
@@ -192,16 +190,23 @@ const retriesOf = (spans) =>
   });
 
 /**
- * Returns the entries of a panel's legend that the first panel lacks, or all of them for that one.
+ * Returns the legend of a panel. The second one does not repeat what the first explains.
  * @param {Slide} slide
  * @param {Row[][]} panels
  * @param {number} panel
  * @param {number} t
  */
-function newEntries(slide, panels, panel, t) {
+function legendOf(slide, panels, panel, t) {
   const excerpts = excerptsOf(slide);
-  const explained = panel > 0 ? legendOf(slide, excerpts[0], panels[0], slide.until).map(({ text }) => text) : [];
-  return legendOf(slide, excerpts[panel], panels[panel], t).filter(({ text }) => !explained.includes(text));
+  const explained = panel > 0 ? explainRows(slide, excerpts[0], panels[0], slide.until).map(({ text }) => text) : [];
+  const entries = explainRows(slide, excerpts[panel], panels[panel], t).filter(({ text }) => !explained.includes(text));
+
+  const shown = panels[panel].length;
+  const selected = excerpts[panel].requests.length;
+  if (shown < selected) {
+    entries.push({ text: `${formatNumber(shown)} of ${formatNumber(selected)} shown`, paintSymbol: () => null });
+  }
+  return entries;
 }
 
 /**
@@ -212,7 +217,7 @@ function newEntries(slide, panels, panel, t) {
  * @param {number} t
  * @returns {LegendEntry[]}
  */
-function legendOf(slide, excerpt, rows, t) {
+function explainRows(slide, excerpt, rows, t) {
   const spans = rows.flatMap((row) => row.spans).filter((span) => span.from < span.until && touches(span, slide));
   const kinds = [...Map.groupBy(spans, ({ type }) => type.kind)].filter(([, group]) =>
     group.some(({ from }) => from < t),
@@ -222,7 +227,12 @@ function legendOf(slide, excerpt, rows, t) {
   const entries = kinds.map(([kind, group]) => {
     const text = group[0].type.label;
     const isTypical = group.every(({ type }) => type.label === text) && text.split(" ").length <= MAX_LEGEND_WORDS;
-    return { text: isTypical ? text : KIND_NAMES[kind], paintSymbol: (pen, box) => paintBars(pen, kind, [box]) };
+    // The label of a lost message does not say that it was lost.
+    const isClear = kind !== "lost" || group[0].type.from === group[0].type.to;
+    return {
+      text: isTypical && isClear ? text : KIND_NAMES[kind],
+      paintSymbol: (pen, box) => paintBars(pen, kind, [box]),
+    };
   });
 
   const retry = rows.flatMap((row) => retriesOf(row.spans)).find(({ from }) => from < t);
@@ -233,10 +243,6 @@ function legendOf(slide, excerpt, rows, t) {
     entries.push(markerEntry(requestClass.name, { requestClass, state: "first" }));
   }
 
-  if (rows.length < excerpt.requests.length) {
-    const text = `${formatNumber(rows.length)} of ${formatNumber(excerpt.requests.length)} shown`;
-    entries.push({ text, paintSymbol: () => null });
-  }
   return entries;
 }
 
@@ -260,14 +266,12 @@ function paintRow(pen, { slide, excerpt, layout, t }, { name, spans, request }, 
     const width = Math.max(0.1 * em, xOf(chart, slide, Math.min(t, until)) - x);
     return { x, y: y - barHeight / 2, width, height: barHeight };
   };
-  const groups = Map.groupBy(
-    started,
-    ({ type }) => `${type.kind} ${excerpt.isDimmed[type.from] && excerpt.isDimmed[type.to]}`,
-  );
+  /** @param {Span} span */
+  const isOutOfFocus = ({ type }) => excerpt.isDimmed[type.from] && excerpt.isDimmed[type.to];
+  const groups = Map.groupBy(started, (span) => `${span.type.kind} ${isOutOfFocus(span)}`);
   const bars = [...groups.values()].map((group) => {
-    const { kind, from, to } = group[0].type;
-    const isDimmed = excerpt.isDimmed[from] && excerpt.isDimmed[to];
-    const painted = paintBars(pen, kind, group.map(barOf));
+    const isDimmed = isOutOfFocus(group[0]);
+    const painted = paintBars(pen, group[0].type.kind, group.map(barOf));
     return isDimmed ? shape("g", emphasis({ isDimmed }), painted) : painted;
   });
 
@@ -276,8 +280,9 @@ function paintRow(pen, { slide, excerpt, layout, t }, { name, spans, request }, 
     marker: { requestClass, state: "retry" },
     centre: { x: xOf(chart, slide, from), y },
   }));
-  if (hasClasses)
+  if (hasClasses) {
     dots.push({ marker: { requestClass: request.requestClass, state: "first" }, centre: { x: box.x + em / 2, y } });
+  }
 
   const outcome = request && request.until <= t ? request.outcome : "unfinished";
   const markSize = Math.min(0.65 * em, Math.max(0.3 * em, barHeight));

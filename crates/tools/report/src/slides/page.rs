@@ -26,6 +26,7 @@ pub const SCRIPT_MODULES: &[(&str, &str)] = script_modules!("slides":
     "network_picture.mjs",
     "network_run.mjs",
     "network_sequence.mjs",
+    "network_sequence_rows.mjs",
     "network_shapes.mjs",
     "network_traffic.mjs",
     "network_waterfall.mjs",
