@@ -16,15 +16,6 @@ pub enum Tolerance {
     Absolute(f64),
 }
 
-impl Tolerance {
-    /// Returns the tolerance, in percentage points, for a proportion that is measured in a random sample. `proportion`
-    /// is between 0 and 1. The tolerance is 15 % of the proportion or 3.3 standard errors, whichever is larger.
-    pub(crate) fn for_proportion(proportion: f64, sample_size: f64) -> Tolerance {
-        let standard_error = (proportion * (1.0 - proportion) / sample_size).sqrt();
-        Tolerance::Absolute(100.0 * (0.15 * proportion).max(3.3 * standard_error))
-    }
-}
-
 /// A value that a lesson predicts for one variant before it runs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Prediction {

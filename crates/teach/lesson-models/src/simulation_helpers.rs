@@ -300,18 +300,6 @@ pub(crate) fn poisson_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64,
     }
 }
 
-/// Assigns each request a random kind below `kinds`, such as its client.
-pub(crate) fn assign_random_kinds(
-    mut load: Vec<RequestArrival>,
-    stream: &mut RngStream,
-    kinds: u32,
-) -> Vec<RequestArrival> {
-    for arrival in &mut load {
-        arrival.kind = stream.random_range(0..kinds);
-    }
-    load
-}
-
 /// Returns the random number stream that generates a lesson's workload.
 pub(crate) fn workload_rng(seed: u64) -> RngStream {
     rng::stream(seed, "load")
