@@ -57,7 +57,8 @@ export function paintAxis(pen, chart, { period, origin, faults, t }) {
     .filter(({ from }) => from <= t)
     .map(({ from, until, text }) => {
       const x = xOf(chart, period, from);
-      return { text, x, width: xOf(chart, period, Math.min(t, until)) - x };
+      const isConstant = from <= period.from && period.until <= until;
+      return { text, x, width: xOf(chart, period, Math.min(t, until)) - x, isConstant };
     });
 
   const clock = { text: `${format(t - origin)} ${unit}`, x: xOf(chart, period, t), fill: theme.ink, isBold: true };
@@ -84,8 +85,8 @@ export function paintAxis(pen, chart, { period, origin, faults, t }) {
     "g",
     { "data-axis": "" },
     shape("rect", { ...chart, fill: theme.well }),
-    bands.map(({ x, width }) => [
-      shape("rect", { ...chart, x, width, fill: theme.bad, opacity: 0.1 }),
+    bands.map(({ x, width, isConstant }) => [
+      !isConstant && shape("rect", { ...chart, x, width, fill: theme.bad, opacity: 0.1 }),
       shape("rect", { x, y: bottom, width, height: 0.16 * em, fill: theme.bad }),
     ]),
     shape("path", { d: `M${clock.x} ${chart.y}V${bottom + 0.2 * em}`, stroke: theme.faint }),

@@ -26,6 +26,7 @@ const MAX_WORKERS = 2;
 /** The least height of a card, which then has one line. */
 export const MIN_CARD_HEIGHT = 1.3;
 const TWO_LINE_HEIGHT = 2.45;
+const THREE_LINE_HEIGHT = 3.5;
 
 /**
  * Returns the text below a tray.
@@ -84,7 +85,7 @@ export function measureCard(contents, height, em) {
   if (least) return { least, ideal };
   if (trays.length === 0) return { least: lines, ideal };
 
-  const count = textWidth({ em }, formatNumber(trays[0].scale));
+  const count = textWidth({ em }, formatNumber(countedTray(trays).scale));
   const tray = height < TWO_LINE_HEIGHT * em ? MIN_TRAY_WIDTH * em : 0;
   return { least: widest([name]) + count + tray, ideal: 20 * em };
 }
@@ -220,7 +221,13 @@ export function layoutIconAndName(name, box, em) {
 }
 
 /**
- * Only the first tray of a compact card has a count.
+ * Returns the one tray whose count a compact card shows.
+ * @param {Tray[]} trays
+ */
+const countedTray = (trays) => trays.find(({ kind }) => kind === "slots") ?? trays[0];
+
+/**
+ * Places the trays beside each other: on the line of the name, or on one of their own.
  * @param {Contents} contents
  * @param {Box} box
  * @param {number} em
@@ -232,32 +239,32 @@ function layoutCompact({ name, trays }, box, em) {
 
   const hasTwoLines = box.height >= TWO_LINE_HEIGHT * em;
   const line = hasTwoLines ? { ...inner, y: inner.y + 0.1 * em, height: LINE * em } : inner;
-  const [first] = trays;
-
-  // The width goes first to the number, and then to the name, the words of the count and the icon.
   const available = inner.width - (hasTwoLines ? 0 : MIN_TRAY_WIDTH * em);
+  const counted = countedTray(trays);
   const plainName = textWidth({ em }, name);
-  const fullCount = textWidth({ em }, widestCaption(first));
-  const number = textWidth({ em }, formatNumber(first.scale));
-  let countWidth = plainName + fullCount <= available ? fullCount : number;
-  if (isWorkers(first)) countWidth = 0;
+  const words = textWidth({ em }, widestCaption(counted));
+
+  // The count is beside the name if its words fit there, or else on a third line, or else without its words.
+  const hasWordsBeside = plainName + words <= available;
+  const isBelow = !hasWordsBeside && box.height >= THREE_LINE_HEIGHT * em && 0.9 * words <= inner.width;
+  let countWidth = hasWordsBeside ? words : textWidth({ em }, formatNumber(counted.scale));
+  if (isBelow || isWorkers(counted)) countWidth = 0;
+
   const withIcon = plainName + SMALL_ICON * em;
   const nameWidth = withIcon + countWidth <= available ? withIcon : Math.min(plainName, available - countWidth);
+  const heading = layoutIconAndName(name, { ...line, width: Math.max(em, nameWidth) }, em);
 
-  const area = hasTwoLines
-    ? { ...inner, y: line.y + line.height, height: box.height - line.height - 0.3 * em }
-    : {
-        x: inner.x + nameWidth,
-        y: inner.y + 0.15 * em,
-        width: inner.width - nameWidth - countWidth,
-        height: inner.height - 0.3 * em,
-      };
-  const placed = layoutTrays(trays, area, em);
-  if (countWidth > 0) {
-    const captionBox = { ...line, x: line.x + line.width - countWidth, width: countWidth };
-    placed[0].caption = { box: captionBox, lineCount: countWidth === fullCount ? 1 : 0 };
+  const top = hasTwoLines ? line.y + line.height : box.y + 0.15 * em;
+  const bottom = box.y + box.height - (isBelow ? LINE : 0.2) * em;
+  const across = hasTwoLines ? inner : { x: inner.x + nameWidth, width: inner.width - nameWidth - countWidth };
+  const placed = layoutTrays(trays, { ...across, y: top, height: bottom - top }, em);
+
+  if (!isWorkers(counted)) {
+    const beside = { ...line, x: line.x + line.width - countWidth, width: countWidth };
+    const captionBox = isBelow ? { ...line, y: bottom } : beside;
+    placed[trays.indexOf(counted)].caption = { box: captionBox, lineCount: isBelow || hasWordsBeside ? 1 : 0 };
   }
-  return { box, ...layoutIconAndName(name, { ...line, width: Math.max(em, nameWidth) }, em), trays: placed };
+  return { box, ...heading, trays: placed };
 }
 
 /**

@@ -10,18 +10,21 @@ import { formatNumber, LINE, legendHeight, markerEntry, paintLegend } from "#sli
 import { countUntil, trafficOf } from "#slides/network_traffic.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
-/** @import { FlowFrame, LegendEntry, Traffic, View } from "#slides/network.d.ts" */
+/** @import { FlowFrame, LegendEntry, Period, Traffic, View } from "#slides/network.d.ts" */
 /** @import { Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
 
 /** The possible heights of the chart of outcomes, in multiples of the font size. */
 const CHART_HEIGHTS = [1.8, 2.4, 3.2];
+/** The least number of requests for which a bar of that chart has its full height. */
+const MIN_FULL_BIN = 3;
 
 /** @type {View} */
 export const FLOW_VIEW = {
   arrange(slide, area, em) {
     const panels = trafficOf(slide);
-    const legends = panels.map((_, panel) => legendOf(panels, panel, slide.until));
+    const explained = distributeMarkers(panels, slide, area.width, em);
+    const legends = panels.map((traffic, panel) => legendOf(traffic, explained[panel], slide.until));
     const legendsHeight = legendHeight(legends, area.width, em);
 
     // The chart gets the height that the parts do not need.
@@ -32,7 +35,7 @@ export const FLOW_VIEW = {
 
     const mostSent = Math.max(1, ...panels.flatMap(({ links }) => links.map(({ sent }) => sent.length)));
     const bins = panels.flatMap((traffic) => binOutcomes(traffic, slide, slide.until));
-    const fullBin = Math.max(1, ...bins.map(({ served, failed }) => served + failed));
+    const fullBin = Math.max(MIN_FULL_BIN, ...bins.map(({ served, failed }) => served + failed));
     // Only a long period is worth the clock of the whole run.
     const origin = timeFormatOf(slide).unit === "s" ? 0 : slide.from;
 
@@ -49,7 +52,7 @@ export const FLOW_VIEW = {
           paintParts(pen, frame),
           paintLinkLabels(pen, frame),
           paintArrivals(pen, frame),
-          paintLegend(pen, legendOf(panels, panel, t), legend),
+          paintLegend(pen, legendOf(traffic, explained[panel], t), legend),
           paintAxis(pen, chart, { period: slide, origin, faults, t }),
           paintBins(pen, frame, chart, fullBin),
         ];
@@ -91,14 +94,36 @@ function divideArea(panels, area, chartHeight, legendsHeight, em) {
 }
 
 /**
- * Returns the entries for what has appeared by time `t`. A dot is explained only in the first panel that has it.
+ * Returns the texts of the markers that each panel explains. Each is explained once, in the first panel that has both
+ * the marker and room for it on one line.
  * @param {Traffic[]} panels
- * @param {number} panel
+ * @param {Period} slide
+ * @param {number} width
+ * @param {number} em
+ */
+function distributeMarkers(panels, slide, width, em) {
+  const explained = panels.map(() => /** @type {string[]} */ ([]));
+  const markers = panels.flatMap((traffic) => [...traffic.markers]).sort(([, a], [, b]) => a.since - b.since);
+
+  for (const text of new Set(markers.map(([name]) => name))) {
+    const candidates = [...panels.keys()].filter((panel) => panels[panel].markers.has(text));
+    const withRoom = candidates.find((panel) => {
+      const entries = legendOf(panels[panel], [...explained[panel], text], slide.until);
+      return legendHeight([entries], width, em) < 2 * LINE * em;
+    });
+    explained[withRoom ?? candidates[0]].push(text);
+  }
+  return explained;
+}
+
+/**
+ * Returns the entries for what has appeared by time `t`.
+ * @param {Traffic} traffic
+ * @param {string[]} explained The texts of the markers to explain.
  * @param {number} t
  * @returns {LegendEntry[]}
  */
-function legendOf(panels, panel, t) {
-  const { outcomes, markers, excerpt } = panels[panel];
+function legendOf({ outcomes, markers, excerpt }, explained, t) {
   const shown = OUTCOMES.filter((outcome) => outcome === "served" || outcomes[outcome][0] <= t);
   const counts = shown.map((outcome) => {
     /** @param {number} count */
@@ -115,11 +140,8 @@ function legendOf(panels, panel, t) {
     };
   });
 
-  /** @param {string} text */
-  const isExplainedHere = (text) => panels.findIndex((other) => other.markers.has(text)) === panel;
-  const seen = [...markers].filter(([text, { since }]) => since < t && isExplainedHere(text));
-  seen.sort(([, a], [, b]) => a.since - b.since);
-  return [...counts, ...seen.map(([text, { marker }]) => markerEntry(text, marker))];
+  const seen = explained.filter((text) => markers.get(text).since < t);
+  return [...counts, ...seen.map((text) => markerEntry(text, markers.get(text).marker))];
 }
 
 /**

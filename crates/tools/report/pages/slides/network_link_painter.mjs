@@ -4,6 +4,7 @@ import { pointOnPath } from "#slides/network_flow_layout.mjs";
 import { faultsAt, progressOf } from "#slides/network_run.mjs";
 import { paintDots, paintOutcome, placeBadge, placeText, round } from "#slides/network_shapes.mjs";
 import { countUntil, isDelivered, markerOf } from "#slides/network_traffic.mjs";
+import { centreOf } from "#viewer/cluster_layout.mjs";
 import { overlaps } from "#viewer/cluster_message_painter.mjs";
 import { badge, dashes, emphasis, label } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
@@ -17,6 +18,8 @@ import { shape } from "#viewer/svg_tree.mjs";
 const MAX_CROSSES = 4;
 /** The distances from a link at which the label of its fault may be, in multiples of the font size. */
 const BADGE_DISTANCES = [1.2, 2, 3, 4, 5, 6, 0];
+/** How far that label moves sideways if it would cover other text. */
+const BADGE_SHIFTS = [0, -2, 2, -4, 4, -8, 8];
 
 /**
  * @param {FlowFrame} frame
@@ -156,11 +159,14 @@ function paintFault(pen, frame, index, take) {
   // The side that faces away from the middle of the picture has fewer other links.
   const outward = middle.y > area.y + area.height / 2 + em ? em : -em;
   const heights = BADGE_DISTANCES.flatMap((distance) => [middle.y + distance * outward, middle.y - distance * outward]);
-  const candidates = heights.map((y) => placeBadge(pen, fault.text, { ...middle, y }, area));
-  const box = take(candidates.filter((candidate) => isBesideCards(frame, candidate))) ?? take(candidates);
+  /** @param {number} shift */
+  const placeAll = (shift) => heights.map((y) => placeBadge(pen, fault.text, { x: middle.x + shift * em, y }, area));
+  const besideCards = placeAll(0).filter((candidate) => isBesideCards(frame, candidate));
+  const box = take([...besideCards, ...BADGE_SHIFTS.flatMap(placeAll)]);
   if (!box) return null;
 
-  const pointer = shape("path", { d: `M${middle.x} ${middle.y}V${box.y + box.height / 2}`, stroke: theme.bad });
+  const centre = centreOf(box);
+  const pointer = shape("path", { d: `M${middle.x} ${middle.y}L${centre.x} ${centre.y}`, stroke: theme.bad });
   return shape("g", { "data-fault": "" }, pointer, badge(pen, { text: fault.text, tone: "bad" }, box));
 }
 

@@ -81,7 +81,8 @@ function paintTray(pen, { tray, box, caption }, t) {
  */
 function layoutCells(tray, box, em) {
   const isQueue = tray.kind === "waiting";
-  const margin = isQueue ? 0.2 * em : 0;
+  const isFixed = tray.limit !== null || isWorkers(tray);
+  const margin = isFixed ? 0 : 0.2 * em;
   const width = box.width - margin;
   const height = box.height - margin;
   const wanted = Math.min(MAX_CELLS, tray.scale);
@@ -101,7 +102,10 @@ function layoutCells(tray, box, em) {
   const pitch = Math.max(pitchOf(rows), Math.min(MIN_PITCH * em, height, width));
   const columns = Math.min(Math.ceil(wanted / rows), Math.max(1, Math.floor(width / pitch + 0.01)));
   const centre = centreOf(box);
-  const firstX = isQueue ? centre.x + (width - pitch) / 2 : centre.x - ((columns - 1) * pitch) / 2;
+  // A fixed number of places is centred, and other trays fill from an edge.
+
+  const reach = (isFixed ? (columns - 1) * pitch : width - pitch) / 2;
+  const firstX = centre.x + (isQueue ? reach : -reach);
   const cells = Array.from({ length: Math.min(tray.scale, rows * columns) }, (_, index) => ({
     x: firstX + (isQueue ? -pitch : pitch) * Math.floor(index / rows),
     y: centre.y + pitch * ((index % rows) - (rows - 1) / 2),

@@ -47,7 +47,7 @@ const ICON_SIZE = 24;
 const BAR_THICKNESSES = { distance: 0.45, queueing: 0.9, processing: 1, transfer: 0.75, lost: 0.9, idle: 0.15 };
 
 const LEGEND_SYMBOL_WIDTH = 0.9;
-const LEGEND_GAP = 0.6;
+const LEGEND_GAP = 0.4;
 
 /**
  * Rounds a coordinate in a long path, which keeps exported files small.

@@ -8,7 +8,7 @@ import { cachedBySlide, excerptsOf, isUnderWay, messagesOf, stepTimesOf, touches
 
 const BUCKET_COUNT = 64;
 /** @type {TrayKind[]} */
-const TRAY_KINDS = ["slots", "waiting", "working"];
+const TRAY_KINDS = ["waiting", "slots", "working"];
 /** A message is drawn for at least this fraction of its slide. A real one can take less time than a frame. */
 const MIN_FLIGHT_FRACTION = 0.08;
 /** The number of messages that are drawn at a time on the busiest link, in both directions together. */
