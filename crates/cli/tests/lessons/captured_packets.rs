@@ -45,7 +45,7 @@ fn retransmissions_back_off_until_the_partition_has_healed() {
     let requests = traced_requests("tcp-states", "kernel-only");
     let request = requests.iter().find(|request| &*request.class == "short-partition");
     assert_eq!(
-        describe_stage(request.unwrap(), ""),
+        describe_stage(request.unwrap(), "open"),
         [
             "client > server-partitioned: Lost, request, 0",
             "client > client: Lost, no answer, 1000",

@@ -169,6 +169,9 @@ struct Application<'a> {
 
 impl Application<'_> {
     async fn use_connection(&self) -> Outcome {
+        request_tracing::begin_stage("open");
+        request_tracing::begin_span(self.host, SpanKind::Idle, "waits");
+
         match self.case {
             ConnectionCase::Reset => self.stream.write(ABORT_REQUEST).await?,
             case if case.is_idle() => {}
