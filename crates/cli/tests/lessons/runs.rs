@@ -21,6 +21,10 @@ fn short_lessons() -> impl Iterator<Item = LessonFile> {
         "one-request",
         "latency-not-bandwidth",
         "tcp-states",
+        "syn-backlog",
+        "connection-storm",
+        "tls-handshake-storm",
+        "million-connections",
         "head-of-line",
         "retry-storm",
     ]
