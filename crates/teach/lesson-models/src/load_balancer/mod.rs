@@ -22,7 +22,7 @@ const LEAST_CONNECTIONS: &str = "least-connections";
 const DEEP_CHECKS: &str = "deep-checks";
 
 const SERVED_WHILE_SLOW: &str = "served in time, one server slow";
-const ERROR_RATE: &str = "error rate, one server failing";
+const ERROR_RATE: &str = "lasting error rate";
 
 /// The indexes of the slow server and of the failing server.
 const SLOW_SERVER: usize = 0;
