@@ -2,11 +2,11 @@
 
 use crate::runs::{run_lesson, selected_lessons};
 use crate::test_dir::assert_contains;
-use schism_lessons::lessons::LessonFile;
 use schism_lessons::lessons::choice_simulation::simulate_choice;
 use schism_lessons::lessons::lesson_registry::find_builtin_lesson;
 use schism_lessons::lessons::lesson_text::grade_answers;
 use schism_lessons::lessons::question::{AnswerChoice, Question, find_choice_letter};
+use schism_lessons::lessons::{LessonFile, find_lesson};
 use schism_trace::rng::seed_range::SeedRange;
 
 /// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag
@@ -105,11 +105,12 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     const CHOICE_QUESTION: usize = 1;
 
     let seed = 7;
-    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
-    let text = text.replace("slow_concurrency = 30", "slow_concurrency = 400");
-    let mut file = LessonFile::parse("own.toml", &text)
+    let change = "slow_concurrency = 400".parse().unwrap();
+    let changed = find_lesson("pool-exhaustion")
         .unwrap()
-        .with_shuffled_choices(seed);
+        .with_parameters(&change)
+        .unwrap();
+    let mut file = changed.with_shuffled_choices(seed);
     let comparison = run_lesson(&file, seed);
     file.lesson.compute_answer_key(&*file.model, &comparison).unwrap();
 

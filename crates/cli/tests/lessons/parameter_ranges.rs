@@ -1,7 +1,7 @@
 //! Property tests: a lesson is true for every value that its sliders reach, and for every other value that it accepts.
 //!
 //! `PROPTEST_CASES` sets the number of runs per lesson, `PROPTEST_RNG_SEED` draws other values, and `SCHISM_LESSON`
-//! selects one lesson. A run takes about a second, so failures are not shrunk. Each is listed as a command instead.
+//! selects one lesson. Runs are slow, so failures are not shrunk. Each is listed as a command instead.
 
 use crate::runs::failed_claims;
 use proptest::prelude::*;
@@ -55,7 +55,7 @@ fn lessons() -> Vec<LessonFile> {
 
 fn config() -> ProptestConfig {
     contextualize_config(ProptestConfig {
-        cases: 1,
+        cases: 4,
         rng_seed: RngSeed::Fixed(0),
         ..ProptestConfig::default()
     })
@@ -64,7 +64,7 @@ fn config() -> ProptestConfig {
 /// Draws experiments without end.
 fn draw(file: &LessonFile, changes: impl Strategy<Value = Vec<(String, f64)>>) -> impl Iterator<Item = Experiment> {
     let mut config = config();
-    // With one seed for all lessons, a single case would put each first slider in the same position.
+    // With one seed for all lessons, the few cases would put the sliders of each in the same positions.
     if let RngSeed::Fixed(seed) = &mut config.rng_seed {
         *seed = hash_bytes(*seed, file.name.as_bytes());
     }

@@ -25,13 +25,16 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<toml::Table> {
         .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
     let section = after_heading.split("\n## ").next().unwrap();
 
+    // Every second piece between backticks is code.
+    let code_spans = section.split('`').skip(1).step_by(2);
     let mut changes = Vec::new();
-    for item in section.split("\n* ").skip(1) {
-        // Every second piece between backticks is code.
-        let code_spans = item.split('`').skip(1).step_by(2);
-        let options: Vec<&str> = code_spans.filter(|span| span.starts_with("--set")).collect();
-        assert!(!options.is_empty(), "{}: no `--set` in: {item}", lesson.name);
-        changes.extend(options.into_iter().map(parse_options));
+    for span in code_spans.filter(|span| span.contains('=')) {
+        assert!(
+            span.starts_with("--set "),
+            "{}: write `{span}` with `--set`",
+            lesson.name
+        );
+        changes.push(parse_options(span));
     }
     assert!(!changes.is_empty(), "{} proposes no change", lesson.name);
     changes
