@@ -1,11 +1,11 @@
-// The last frame of each lesson that has one in the docs.
+// The last frame of each lesson, for its chapter and for the front page of the site.
 import { drawFrame } from "#slides/frame.mjs";
 import { decodeSlides } from "#slides/presentation.mjs";
 import { toMarkup } from "#viewer/svg_tree.mjs";
-import { NETWORK_LESSONS } from "../../crates/cli/tests/page/pages.mjs";
+import { LESSONS_WITH_SLIDES, NETWORK_LESSONS } from "../../crates/cli/tests/page/pages.mjs";
 import { runForPage } from "./command.mjs";
 
-const CLUSTER_LESSONS = ["consistency-or-availability", "five-data-centres"];
+const CLUSTER_LESSONS = [...LESSONS_WITH_SLIDES, "consistency-or-availability", "five-data-centres"];
 
 /** Returns the contents of the files, by path. */
 export async function drawLessons() {

@@ -136,7 +136,7 @@ for (const screen of Object.keys(SCREENS)) {
     await page.click("#crash-leader", { timeout: 120_000 });
 
     await page.locator("#runs button", { hasText: "forked at" }).waitFor({ timeout: 120_000 });
-    assert.match(await page.textContent("#faults"), /crash of the leader/);
+    assert.match(await page.textContent("#faults"), /crash of @leader/);
     assert.match(await page.textContent("#parity"), /s on wasm32/);
   });
 
@@ -168,7 +168,7 @@ test("the front page lists the lessons of the command, with the frames that the 
 
   const expected = names.map((name) => ({
     href: `${PLAYGROUND}#lesson=${name}`,
-    hasFrame: readSiteFile(`book/lessons/${name}.html`).includes(`images/lessons/${name}.svg`),
+    hasFrame: fs.existsSync(path.join(staticSiteDir, `book/images/lessons/${name}.svg`)),
   }));
   assert.deepEqual(cards, expected);
 });
