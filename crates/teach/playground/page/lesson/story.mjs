@@ -203,8 +203,8 @@ export class Story {
    * @param {number} position
    */
   #show(position, { plays = false } = {}) {
-    // The results of a run that is still pending would replace the step that the reader has chosen.
-    if (!this.#original) this.#status.cancel();
+    // A reader who leaves the last question may still want to change an answer.
+    if (!this.#progress.state.hasRun) this.#status.cancel();
     this.#status.showProblem(null);
     this.#progress.update({ step: position });
 
