@@ -62,6 +62,11 @@ export interface Message extends Period {
   label: string;
 }
 
+/** A message that is drawn. `number` counts those of its sort, so that a short link can show fewer. */
+export interface Flight extends Message {
+  number: number;
+}
+
 /** How the dot of a request looks. */
 export interface Marker {
   requestClass: RequestClass;
@@ -96,7 +101,9 @@ export interface Link {
   /** The links to similar parts from the same one, including this link. */
   alternatives: Link[];
   /** A sample of the messages, each with the period in which it is drawn. */
-  flightsAt(t: number): Message[];
+  flightsAt(t: number): Flight[];
+  /** The most of them that are delivered at one time. */
+  mostFlights: number;
 }
 
 /** The traffic of one panel, indexed by time. */
@@ -135,6 +142,8 @@ export interface FlowFrame {
   slide: Period;
   traffic: Traffic;
   layout: FlowLayout;
+  /** The most messages that a link of the slide carries, and the number of flights for which one dot stands. */
+  linkScale: { mostSent: number; flightsPerDot: number };
   area: Box;
   t: number;
 }

@@ -2,7 +2,7 @@
 import { paintAxis, timeFormatOf } from "#slides/network_axis.mjs";
 import { captionOf, sum } from "#slides/network_cards.mjs";
 import { layoutFlow } from "#slides/network_flow_layout.mjs";
-import { paintLink, paintLinkLabels, shareOf } from "#slides/network_link_painter.mjs";
+import { paintLink, paintLinkLabels, scaleLinks, shareOf } from "#slides/network_link_painter.mjs";
 import { barStyle, binOutcomes, OUTCOMES, paintArrivals, paintBins } from "#slides/network_outcomes.mjs";
 import { paintPart } from "#slides/network_part_painter.mjs";
 import { faultsAt } from "#slides/network_run.mjs";
@@ -33,7 +33,7 @@ export const FLOW_VIEW = {
       ({ cardsHeight }) => cardsHeight >= candidates[0].cardsHeight,
     );
 
-    const mostSent = Math.max(1, ...panels.flatMap(({ links }) => links.map(({ sent }) => sent.length)));
+    const linkScale = scaleLinks(panels, layouts, em);
     const bins = panels.flatMap((traffic) => binOutcomes(traffic, slide, slide.until));
     const fullBin = Math.max(MIN_FULL_BIN, ...bins.map(({ served, failed }) => served + failed));
     // Only a long period is worth the clock of the whole run.
@@ -46,9 +46,9 @@ export const FLOW_VIEW = {
         const traffic = panels[panel];
         // A fault that lasts for the whole slide explains no change in the chart.
         const faults = traffic.excerpt.faults.filter(({ from, until }) => slide.from < from || until < slide.until);
-        const frame = { slide, traffic, layout: layouts[panel], area: diagram, t };
+        const frame = { slide, traffic, layout: layouts[panel], linkScale, area: diagram, t };
         return [
-          traffic.links.map((_, index) => paintLink(pen, frame, index, mostSent)),
+          traffic.links.map((_, index) => paintLink(pen, frame, index)),
           paintParts(pen, frame),
           paintLinkLabels(pen, frame),
           paintArrivals(pen, frame),
@@ -94,8 +94,8 @@ function divideArea(panels, area, chartHeight, legendsHeight, em) {
 }
 
 /**
- * Returns the texts of the markers that each panel explains. Each is explained once, in the first panel that has both
- * the marker and room for it on one line.
+ * Returns the texts of the markers that each panel explains. Each is explained in the first panel that has it, or in
+ * the second if that keeps both legends on one line.
  * @param {Traffic[]} panels
  * @param {Period} slide
  * @param {number} width
@@ -105,13 +105,17 @@ function distributeMarkers(panels, slide, width, em) {
   const explained = panels.map(() => /** @type {string[]} */ ([]));
   const markers = panels.flatMap((traffic) => [...traffic.markers]).sort(([, a], [, b]) => a.since - b.since);
 
-  for (const text of new Set(markers.map(([name]) => name))) {
-    const candidates = [...panels.keys()].filter((panel) => panels[panel].markers.has(text));
-    const withRoom = candidates.find((panel) => {
+  const texts = [...new Set(markers.map(([text]) => text))];
+  /** @param {string} text */
+  const panelsWith = (text) => [...panels.keys()].filter((panel) => panels[panel].markers.has(text));
+
+  for (const text of texts) {
+    const withRoom = panelsWith(text).find((panel) => {
       const entries = legendOf(panels[panel], [...explained[panel], text], slide.until);
       return legendHeight([entries], width, em) < 2 * LINE * em;
     });
-    explained[withRoom ?? candidates[0]].push(text);
+    if (withRoom === undefined) return panels.map((_, panel) => texts.filter((name) => panelsWith(name)[0] === panel));
+    explained[withRoom].push(text);
   }
   return explained;
 }

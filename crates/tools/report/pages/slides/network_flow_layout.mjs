@@ -237,6 +237,12 @@ function findLane(boxes, wanted, area, em) {
 }
 
 /**
+ * Returns the distance between the ends of each curve, which is close to its length.
+ * @param {Curve[]} path
+ */
+export const chordLengths = (path) => path.map(([start, , , end]) => Math.hypot(end.x - start.x, end.y - start.y));
+
+/**
  * Returns the point at a fraction of the length of a path, moved to the left of its direction by `offset`.
  * @param {Curve[]} path
  * @param {number} fraction
@@ -244,7 +250,7 @@ function findLane(boxes, wanted, area, em) {
  * @returns {Point}
  */
 export function pointOnPath(path, fraction, offset = 0) {
-  const lengths = path.map(([start, , , end]) => Math.hypot(end.x - start.x, end.y - start.y));
+  const lengths = chordLengths(path);
   let remaining = fraction * sum(lengths);
   let index = 0;
   while (index < path.length - 1 && remaining > lengths[index]) {

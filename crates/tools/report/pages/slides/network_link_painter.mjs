@@ -1,6 +1,6 @@
 // Paints the links of the flow view, with their messages, faults and shares of the traffic.
 import { sum } from "#slides/network_cards.mjs";
-import { pointOnPath } from "#slides/network_flow_layout.mjs";
+import { chordLengths, pointOnPath } from "#slides/network_flow_layout.mjs";
 import { faultsAt, progressOf } from "#slides/network_run.mjs";
 import { paintDots, paintOutcome, placeBadge, placeText, round } from "#slides/network_shapes.mjs";
 import { countUntil, isDelivered, markerOf } from "#slides/network_traffic.mjs";
@@ -9,13 +9,15 @@ import { overlaps } from "#viewer/cluster_message_painter.mjs";
 import { badge, dashes, emphasis, label } from "#viewer/cluster_shapes.mjs";
 import { shape } from "#viewer/svg_tree.mjs";
 
-/** @import { Dot, Fault, FlowFrame, Link } from "#slides/network.d.ts" */
+/** @import { Dot, Fault, FlowFrame, FlowLayout, Link, Traffic } from "#slides/network.d.ts" */
 /** @import { Curve, Pen } from "#viewer/types/cluster_diagram.d.ts" */
 /** @import { Box } from "#viewer/types/dom.d.ts" */
 /** @typedef {(candidates: Box[]) => Box | undefined} TakeBox Reserves the first of the boxes that is free. */
 
 /** The most lost messages that are drawn on one link. */
 const MAX_CROSSES = 4;
+/** The length of a link that each of its dots needs, in multiples of the font size. */
+const ROOM_PER_DOT = 0.55;
 /** The distances from a link at which the label of its fault may be, in multiples of the font size. */
 const BADGE_DISTANCES = [1.2, 2, 3, 4, 5, 6, 0];
 /** How far that label moves sideways if it would cover other text. */
@@ -32,13 +34,29 @@ const faultOf = ({ slide, traffic, t }, { ends }) =>
   );
 
 /**
+ * Returns the scales that all links of a slide share. The dots do not crowd even on its shortest link.
+ * @param {Traffic[]} panels
+ * @param {FlowLayout[]} layouts
+ * @param {number} em
+ * @returns {FlowFrame["linkScale"]}
+ */
+export function scaleLinks(panels, layouts, em) {
+  const links = panels.flatMap((traffic) => traffic.links);
+  const lengths = layouts.flatMap(({ paths }) => paths.map((path) => sum(chordLengths(path))));
+  const crowding = links.map(({ mostFlights }, index) => (mostFlights * ROOM_PER_DOT * em) / lengths[index]);
+  return {
+    mostSent: Math.max(1, ...links.map(({ sent }) => sent.length)),
+    flightsPerDot: Math.max(1, Math.round(Math.max(...crowding))),
+  };
+}
+
+/**
  * Paints a link, whose width grows with the messages that it has carried, and the messages on it.
  * @param {Pen} pen
  * @param {FlowFrame} frame
  * @param {number} index
- * @param {number} mostSent
  */
-export function paintLink(pen, frame, index, mostSent) {
+export function paintLink(pen, frame, index) {
   const { theme, em } = pen;
   const { slide, traffic, layout, t } = frame;
   const link = traffic.links[index];
@@ -47,7 +65,7 @@ export function paintLink(pen, frame, index, mostSent) {
   const curves = path.map(([, ...points]) => `C${points.map(({ x, y }) => `${round(x)} ${round(y)}`).join(" ")}`);
   const d = `M${round(path[0][0].x)} ${round(path[0][0].y)}${curves.join("")}`;
   // The width shows a rate. The least progress keeps the first few requests from filling it.
-  const load = Math.min(1, countUntil(link.sent, t) / (mostSent * Math.max(0.2, progressOf(slide, t))));
+  const load = Math.min(1, countUntil(link.sent, t) / (frame.linkScale.mostSent * Math.max(0.2, progressOf(slide, t))));
   const line = faultOf(frame, link)
     ? { stroke: theme.bad, "stroke-dasharray": dashes(pen) }
     : { stroke: theme.faint, "stroke-width": 0.04 * em };
@@ -64,23 +82,23 @@ export function paintLink(pen, frame, index, mostSent) {
       "stroke-linecap": "butt",
     }),
     shape("path", { d, ...line, "stroke-linecap": "butt" }),
-    paintFlights(pen, link, path, t),
+    paintFlights(pen, frame, link, path),
   );
 }
 
 /**
  * Paints the messages on a link. Answers are smaller, and keep to the other side. A lost message ends in a cross.
  * @param {Pen} pen
+ * @param {FlowFrame} frame
  * @param {Link} link
  * @param {Curve[]} path
- * @param {number} t
  */
-function paintFlights(pen, link, path, t) {
+function paintFlights(pen, { linkScale, t }, link, path) {
   const { em } = pen;
   /** @type {Record<"requests" | "answers", Dot[]>} */
   const dots = { requests: [], answers: [] };
   const crosses = [];
-  for (const message of link.flightsAt(t)) {
+  for (const message of link.flightsAt(t).filter(({ number }) => number % linkScale.flightsPerDot === 0)) {
     const isAnswer = message.sender !== link.ends[0];
     /** @param {number} fraction */
     const pointAt = (fraction) => pointOnPath(path, isAnswer ? 1 - fraction : fraction, (isAnswer ? -0.3 : 0.3) * em);

@@ -218,15 +218,18 @@ function recordLinks(slide, { requests, faults, routes }) {
  */
 function buildLinks(slide, parts, records, stride) {
   /** @type {Link[]} */
-  const links = records.map(({ ends, uses, messages }) => ({
-    ends,
-    uses: sorted(uses),
-    sent: sorted(
-      messages.filter(({ sender, from }) => sender === ends[0] && slide.from <= from).map(({ from }) => from),
-    ),
-    alternatives: /** @type {Link[]} */ ([]),
-    flightsAt: indexByTime(sampleMessages(messages, stride), slide),
-  }));
+  const links = records.map(({ ends, uses, messages }) => {
+    const sent = messages.filter(({ sender, from }) => sender === ends[0] && slide.from <= from);
+    const flights = sampleMessages(messages, stride);
+    return {
+      ends,
+      uses: sorted(uses),
+      sent: sorted(sent.map(({ from }) => from)),
+      alternatives: /** @type {Link[]} */ ([]),
+      flightsAt: indexByTime(flights, slide),
+      mostFlights: peakCount(flights.filter(isDelivered), slide),
+    };
+  });
 
   const groups = Map.groupBy(
     links,
@@ -252,9 +255,10 @@ function sampleMessages(messages, stride) {
     const { requestClass, state } = markerOf(message.span);
     return `${message.sender} ${requestClass.style} ${state} ${isDelivered(message)}`;
   });
-  return [...sorts.values()].flatMap((sort) =>
-    sort.sort((a, b) => a.from - b.from).filter((_, index) => index % stride === 0),
-  );
+  return [...sorts.values()].flatMap((sort) => {
+    const sample = sort.toSorted((a, b) => a.from - b.from).filter((_, index) => index % stride === 0);
+    return sample.map((message, number) => ({ ...message, number }));
+  });
 }
 
 /**
