@@ -125,7 +125,7 @@ impl PoolExhaustion {
         // calls also end in batches, one of which the window may cut in half.
         let window_s = self.measured_period().duration_s();
         let served = capacity * window_s;
-        let uncertain_calls = 3.0 * served.sqrt() + executing / 2.0;
+        let uncertain_calls = 4.0 * served.sqrt() + executing / 2.0;
         Some(SteadyState {
             served_percent: 100.0 * capacity / rate,
             tolerance_percent: 100.0 * uncertain_calls / (rate * window_s),
@@ -136,9 +136,17 @@ impl PoolExhaustion {
 
     /// Adds the predictions for a variant in which both kinds of call share a pool of `connections`.
     fn predict_shared_pool(&self, claims: &mut Predictions, variant: &'static str, connections: u32) {
-        let Some(pool) = self.steady_state(connections, self.hold_s(self.work_s)) else {
+        let fast_hold_s = self.hold_s(self.work_s);
+        let Some(pool) = self.steady_state(connections, fast_hold_s) else {
             return;
         };
+
+        // A very short call passes its connection to the slow call that arrived with it. An exhausted pool then does
+        // not serve both kinds equally often.
+        let arrivals_per_hold = self.rate_per_kind() * fast_hold_s;
+        if pool.served_percent < 100.0 && arrivals_per_hold < 2.0 {
+            return;
+        }
 
         let served = (pool.served_percent, "%");
         let tolerance = Absolute(pool.tolerance_percent);
@@ -215,10 +223,13 @@ impl LessonModel for PoolExhaustion {
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let mut load = paced_arrivals(&mut workload_rng(seed), self.calls_per_s, self.duration_s, PRICE_KIND);
-        for arrival in load.iter_mut().skip(1).step_by(2) {
-            arrival.kind = AUDIT_KIND;
-        }
+        // The kinds must not strictly alternate. The constant hold times would then favour one of them.
+        let mut stream = workload_rng(seed);
+        let prices = paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, PRICE_KIND);
+        let audits = paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, AUDIT_KIND);
+
+        let mut load = [prices, audits].concat();
+        load.sort_by_key(|arrival| (arrival.at, arrival.kind));
         load
     }
 

@@ -231,29 +231,17 @@ impl TraceContext {
         })
     }
 
-    /// Records work that goes on, even if the caller stops waiting, until the guard is dropped.
-    pub(crate) fn continue_if_abandoned(self, host: &Host, kind: SpanKind, label: &str) -> ResourceGuard {
-        ResourceGuard::new(host, self.abandoned_work(host.scenario_time(), kind, label))
-    }
-
     /// Starts a span, and records that it lasts for all of `period` even if the caller stops waiting.
     pub(crate) fn schedule_work(self, period: Range<ScenarioTime>, kind: SpanKind, label: &str) {
         self.begin_span(period.start, kind, label);
 
         let resource = ResourceTrace {
+            start: self.span_start(period.start, kind, label),
             until: Some(period.end),
-            ..self.abandoned_work(period.start, kind, label)
-        };
-        TRACER.with_borrow_mut(|tracer| tracer.resources.push(resource));
-    }
-
-    fn abandoned_work(self, from: ScenarioTime, kind: SpanKind, label: &str) -> ResourceTrace {
-        ResourceTrace {
-            start: self.span_start(from, kind, label),
-            until: None,
             call: Some(self.call),
             is_abandoned: true,
-        }
+        };
+        TRACER.with_borrow_mut(|tracer| tracer.resources.push(resource));
     }
 
     fn place(self) -> Arc<str> {
