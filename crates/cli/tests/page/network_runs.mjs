@@ -79,7 +79,10 @@ function generateRun(random, parts, requestCount) {
 /** Encodes a run as a lesson does. */
 export const packRun = (run) => zlib.deflateSync(JSON.stringify(run)).toString("base64");
 
-/** Returns a presentation of two runs, with slides of each view and of one or both runs. */
+/**
+ * Returns a presentation of two runs, with slides of each view and of one or both runs.
+ * @returns {import("#json").LessonPresentation & { runs: { network: string }[] }}
+ */
 export function generatePresentation(seed, requestCount = 300) {
   const random = createRandom(seed * 7919);
   const parts = generateParts(random);
@@ -88,6 +91,7 @@ export function generatePresentation(seed, requestCount = 300) {
   });
 
   const firstRequests = (length) => Array.from({ length }, (_, index) => index);
+  /** @type {{ view: import("#json").NetworkView, requests: number[] | null }[]} */
   const pictures = [
     { view: "flow", requests: null },
     { view: "waterfall", requests: firstRequests([1, 8, requestCount][random(3)]) },

@@ -135,7 +135,8 @@ export function shareOf({ uses, alternatives }, t) {
 export function paintLinkLabels(pen, frame) {
   const { traffic, layout, area } = frame;
   const names = layout.cards.map(({ name }) => name.box);
-  const captions = layout.cards.flatMap(({ trays }) => trays.flatMap(({ caption }) => caption?.box ?? []));
+  const counted = layout.cards.flatMap(({ trays }) => trays).filter(({ caption }) => caption);
+  const captions = counted.map(({ caption }) => caption.box);
   const badges = traffic.excerpt.faults.filter(({ to }) => to === null).map(({ part }) => layout.cards[part].badge);
   const taken = [...names, ...captions, ...badges];
 
