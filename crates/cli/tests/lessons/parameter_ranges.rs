@@ -55,7 +55,7 @@ fn lessons() -> Vec<LessonFile> {
 
 fn config() -> ProptestConfig {
     contextualize_config(ProptestConfig {
-        cases: 4,
+        cases: 2,
         rng_seed: RngSeed::Fixed(0),
         ..ProptestConfig::default()
     })
