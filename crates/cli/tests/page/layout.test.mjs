@@ -107,8 +107,8 @@ function findStepDefects(tolerance) {
   if (document.documentElement.scrollWidth > document.documentElement.clientWidth) defects.push("the page is too wide");
 
   const hasPicture = document.querySelector(".stage svg")?.checkVisibility();
-  const repeatsPicture = step === "answer" || step === "takeaway";
-  if (!hasPicture && !repeatsPicture) defects.push("it has no picture");
+  const isAboutText = step === "answer" || step === "takeaway";
+  if (!hasPicture && !isAboutText) defects.push("it has no picture");
 
   return defects.map((defect) => `step ${Number(position) + 1} (${step}): ${defect}`);
 }

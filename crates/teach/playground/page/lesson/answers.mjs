@@ -57,7 +57,7 @@ export function renderGradedAnswer(question, solution, answer, index) {
 function explainNumber({ unit }, { text, explanation }, answer) {
   const given = `${answer} ${unit}`.trim();
   return [
-    buildElement("p", {}, buildElement("b", {}, attachUnits(`You predicted ${given}. This run measured ${text}.`))),
+    buildElement("p", {}, buildElement("b", {}, attachUnits(`You predicted ${given}. The answer is ${text}.`))),
     buildElement("p", {}, attachUnits(explanation)),
   ];
 }

@@ -33,5 +33,5 @@ export function renderTakeaway({ takeaway, see_also: related }, site) {
     return buildElement("li", {}, `${topic} (`, buildElement("code", {}, lesson), ")");
   };
   const list = buildElement("ul", {}, related.map(renderItem));
-  return [...elements, buildElement("div", { class: "related" }, buildElement("b", {}, "Related lessons: "), list)];
+  return [...elements, buildElement("div", { class: "related" }, buildElement("b", {}, "Related lessons"), list)];
 }
