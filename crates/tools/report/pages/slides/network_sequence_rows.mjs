@@ -24,9 +24,11 @@ export const rowsOf = cachedBySlide((slide) =>
     /** @param {Row} row */
     const isDuringSlide = (row) =>
       (slide.from <= row.from || slide.from < row.until) && isShown(row, slide, slide.until);
-    const rows = requests.flatMap((request) => rowsOfRequest(request, slide)).filter(isDuringSlide);
+    const allRows = requests.flatMap((request) => rowsOfRequest(request, slide));
+    const rows = allRows.filter(isDuringSlide);
 
-    const involved = new Set(rows.flatMap(({ parts }) => parts));
+    // A fault also concerns a request that only waits during the slide, for a part that it has contacted before.
+    const involved = new Set(allRows.flatMap(({ parts }) => parts));
     const faultRows = faults.flatMap((fault) => rowsOfFault(fault, slide));
     const relevant = faultRows.filter(({ parts }) => parts.every((part) => involved.has(part)));
     return withoutRepeatedLabels([...relevant, ...rows].sort((a, b) => sortTime(a) - sortTime(b)));
