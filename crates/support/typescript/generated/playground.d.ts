@@ -35,6 +35,7 @@ declare module "#json" {
     "request": "run", config: PlaygroundRunConfig, systems: Array<string> };
   export type ResultRow = { seat: string, runs: Array<SeatResult> };
   export type RoundPhase = "joining" | "selling" | "closing" | "closed" | "replaying" | "compared";
+  export type RunProgress = { done: number, total: number };
   export type RunResponse = { target: string, outcomes: Array<OutcomeSummary>, as_expected: boolean, unexpected:
     Array<string>, file: string, toml: string, command: string, faults: Array<PlannedFault>, viewer_data: string, html:
     string };
