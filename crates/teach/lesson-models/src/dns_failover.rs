@@ -117,8 +117,12 @@ impl DnsFailover {
 
     /// Returns the tolerance for the number of failures in one cycle. The count for each k is off by at most one
     /// request, and these errors are independent. A few more requests arrive within [`DRAIN_TIME`].
-    fn failure_tolerance(&self) -> f64 {
-        3.0 + 2.0 * f64::from(self.requests_per_lookup()).sqrt()
+    ///
+    /// All k share one more error: whether a client looks the name up just before the long TTL ends, or just after.
+    fn failure_tolerance(&self, variant: &str) -> f64 {
+        let expired_s = self.move_at_s() - self.long_ttl_until_s(variant);
+        let failures_of_one_client = ((self.cycle_s() - expired_s) / f64::from(INTERVAL_S) - 1.0).max(0.0);
+        3.0 + 2.0 * f64::from(self.requests_per_lookup()).sqrt() + failures_of_one_client
     }
 }
 
@@ -148,7 +152,6 @@ impl LessonModel for DnsFailover {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let tolerance = self.failure_tolerance();
         for (variant, rationale) in [
             (LONG_TTL, "the requests between the move and the client's next lookup"),
             (KEEP_ALIVE, "every request, because an open connection needs no lookup"),
@@ -158,6 +161,7 @@ impl LessonModel for DnsFailover {
             ),
         ] {
             let failures = self.expected_failures(variant, self.after_move());
+            let tolerance = self.failure_tolerance(variant);
             claims.add(FAILED, variant, (failures, ""), Absolute(tolerance), rationale);
 
             // The two ends of the period can each miscount a client.

@@ -184,8 +184,13 @@ impl LessonModel for DnsOutage {
 
     fn faults(&self) -> Vec<Fault> {
         let from_ms = (MEASURED.from_s * 1000.0) as u64;
-        let loss = packet_loss(AUTHORITY, RESOLVER, (self.loss_percent * 10_000.0).round() as u32);
-        let mut faults = vec![Fault::new(from_ms, None, loss)];
+        let mut faults = Vec::new();
+
+        // The simulator rejects a fault that has no effect.
+        let loss_ppm = (self.loss_percent * 10_000.0).round() as u32;
+        if loss_ppm > 0 {
+            faults.push(Fault::new(from_ms, None, packet_loss(AUTHORITY, RESOLVER, loss_ppm)));
+        }
 
         if self.delay_s > 0 {
             let delay = Latency {
