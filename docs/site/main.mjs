@@ -19,6 +19,7 @@ const engine = await loadEngine(playgroundDir);
 await recordOpeningRun(engine, playgroundDir);
 const lessons = await recordLessons(engine, playgroundDir);
 
+console.log("Comparing the engines");
 const parity = await compareEngines(engine, schism, lessons, comparedNames);
 fs.writeFileSync(path.join(playgroundDir, "recorded/parity.json"), JSON.stringify(parity));
 

@@ -54,7 +54,7 @@ export async function startLessons(lessonEngine, engineLocation) {
   const header = buildElement(
     "header",
     {},
-    buildElement("h1", {}, "schism lessons"),
+    buildElement("h1", {}, "Lessons"),
     renderCopyButton(),
     buildElement("p", { class: "faint" }, `Simulations run ${engineLocation}. No data is sent elsewhere.`),
   );
