@@ -63,7 +63,7 @@ fn tamper_with_submissions(dir: &TestDir) {
     // `wrong_version`.
     dir.write(
         &file("old"),
-        &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"),
+        &read("old").replace("\"lesson_version\": 4", "\"lesson_version\": 0"),
     );
     // `duplicate`, which counts for both copies.
     std::fs::create_dir(dir.path("class/late")).unwrap();
