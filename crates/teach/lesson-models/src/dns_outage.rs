@@ -36,7 +36,7 @@ const SERVED: &str = "served during the outage";
 
 const STUB: &str = "stub";
 const RESOLVER: &str = "resolver";
-const AUTHORITY: &str = "authority";
+const AUTHORITY: &str = "name-server";
 
 const REQUESTS_PER_S: f64 = 16.0;
 /// The period whose requests are measured. The outage starts with it, and lasts until they have all ended.

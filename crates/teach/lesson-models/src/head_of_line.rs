@@ -119,21 +119,26 @@ impl HeadOfLine {
             mean += probability * f64::from(round_trips);
             mean_square += probability * f64::from(round_trips * round_trips);
         }
-        let standard_error = ((mean_square - mean * mean).max(0.0) / f64::from(LOSSY_PAGES)).sqrt();
+        let mut variance = (mean_square - mean * mean).max(0.0);
 
         let extra_rounds = mean - f64::from(self.files.div_ceil(self.concurrency(variant)));
         let round_trip_ms = decimal_millis(ROUND_TRIP);
         let half_round_ms = decimal_millis(TRANSMISSION_TIME * self.concurrency(variant)) / 2.0;
         let extra_ms = if variant == HTTP_3 {
-            // Unlike the simulator's TCP, QUIC can lose the same data twice.
-            let second_losses = f64::from(self.files) * (self.loss_percent / 100.0).powi(2);
-            (extra_rounds + second_losses) * round_trip_ms
+            // Unlike the simulator's TCP, QUIC can lose the same data twice. No later packet reveals the second loss,
+            // so its repair takes a probe timeout and a round trip.
+            const REPAIR_ROUNDS: f64 = 2.0;
+            let lost_twice = (self.loss_percent / 100.0).powi(2);
+            let pages_affected = 1.0 - (1.0 - lost_twice).powi(self.files as i32);
+            variance += REPAIR_ROUNDS.powi(2) * pages_affected * (1.0 - pages_affected);
+            (extra_rounds + REPAIR_ROUNDS * pages_affected) * round_trip_ms
         } else {
             // On average, the lost file is in the middle of its round, and its timer starts that much before the end.
             extra_rounds * (round_trip_ms - half_round_ms)
         };
 
         let time_ms = decimal_millis(self.arrival(variant, self.files)) + extra_ms;
+        let standard_error = (variance / f64::from(LOSSY_PAGES)).sqrt();
         // The formula approximates the order of the files within a round, and QUIC's timers.
         let tolerance = Absolute(0.1 * time_ms + 4.0 * standard_error * round_trip_ms);
         let rationale = "the time without loss + RTT x the expected number of extra rounds for retransmissions";
@@ -153,8 +158,9 @@ impl HeadOfLine {
         };
 
         let mut faults = vec![lose_file(1)];
-        if self.loss_percent > 0.0 {
-            let some_packets = packet_loss(SERVER, "browser", (self.loss_percent * 10_000.0).round() as u32);
+        let loss_ppm = (self.loss_percent * 10_000.0).round() as u32;
+        if loss_ppm > 0 {
+            let some_packets = packet_loss(SERVER, "browser", loss_ppm);
             faults.push(Fault::new(page_start(2).as_millis(), None, some_packets));
 
             // The slides compare the third pages, which would be unfair if only one of them lost a packet.
