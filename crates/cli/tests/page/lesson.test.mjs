@@ -163,8 +163,9 @@ testWithEngine("native", "a reader can skip the questions, follow a link, and st
   await advanceTo(page, "question");
   await page.getByRole("button", { name: "Skip the questions" }).click();
   await waitForResults(page);
-  const kinds = await Array.fromAsync(walkSteps(page));
-  assert.deepEqual([...new Set(kinds)], ["slide", "comparison", "takeaway"]);
+  const kinds = new Set();
+  for await (const kind of walkSteps(page)) kinds.add(kind);
+  assert.deepEqual([...kinds], ["slide", "comparison", "takeaway"]);
 
   await page.locator(".related a").first().click();
   await page.waitForSelector('.story[data-position="0"]', { timeout: RUN_TIMEOUT_MS });
@@ -237,7 +238,7 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   });
   assert.equal(await clock(), "10 of 30 minutes left.");
   const traces = await page.locator(".life").allInnerTexts();
-  assert.match(traces.join(), /The slowest failed request.*pooled connection.*The median successful request/s);
+  assert.match(traces.join(), /The slowest failed request.*waits for a connection.*The median successful request/s);
   await after("finds-1", () => page.getByRole("button", { name: /long does the database/ }).click());
   assert.ok(
     await page.getByRole("button", { name: /write audit records/ }).isDisabled(),
