@@ -137,7 +137,7 @@ for (const screen of Object.keys(SCREENS)) {
 
     await page.locator("#runs button", { hasText: "forked at" }).waitFor({ timeout: 120_000 });
     assert.match(await page.textContent("#faults"), /crash of @leader/);
-    assert.match(await page.textContent("#parity"), /s on wasm32/);
+    assert.match(await page.textContent("#parity"), /\d s on WebAssembly/);
   });
 
   test(`a slider runs its lesson again as WebAssembly on a ${screen}`, async (t) => {
