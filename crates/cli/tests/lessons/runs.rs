@@ -27,6 +27,7 @@ fn short_lessons() -> impl Iterator<Item = LessonFile> {
         "million-connections",
         "head-of-line",
         "retry-storm",
+        "consistent-hashing",
     ]
     .into_iter()
     .chain(RAFT_LESSONS)

@@ -49,6 +49,7 @@ pub mod validation_error;
 pub mod central_or_peer;
 pub mod connection_storm;
 pub mod consistency_or_availability;
+pub mod consistent_hashing;
 pub mod dns_failover;
 pub mod dns_outage;
 pub mod five_data_centres;

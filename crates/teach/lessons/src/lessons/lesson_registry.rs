@@ -61,6 +61,7 @@ lessons! {
     "retry-storm": retry_storm::RetryStorm;
     "pool-exhaustion": pool_exhaustion::PoolExhaustion;
     "load-balancer": load_balancer::LoadBalancer;
+    "consistent-hashing": consistent_hashing::ConsistentHashing;
     "central-or-peer": central_or_peer::CentralOrPeer;
     "million-connections": million_connections::MillionConnections;
     "one-region": one_region::OneRegion;
