@@ -99,7 +99,7 @@ function findStepDefects(tolerance) {
   const { step, position } = /** @type {HTMLElement} */ (document.querySelector(".story")).dataset;
   const defects = [];
 
-  for (const selector of ["html", ".step", ".stage"]) {
+  for (const selector of ["html", ".step-text", ".stage"]) {
     const { scrollHeight, clientHeight } = document.querySelector(selector);
     const hiddenHeight = scrollHeight - clientHeight;
     if (hiddenHeight > tolerance) defects.push(`${hiddenHeight} px of ${selector} are hidden`);

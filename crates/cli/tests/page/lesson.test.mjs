@@ -24,7 +24,7 @@ const fixture = setUpPlayground();
 after(() => fs.rmSync(scratch, { recursive: true }));
 
 const open = (engine, hash, options = {}) => fixture.visit(engine, { hash, reducedMotion: "reduce", ...options });
-const stepText = (page) => page.locator(".step").innerText();
+const stepText = (page) => page.locator(".step-text").innerText();
 
 /** The correct answers to retry-storm. */
 const SOLUTION = ["0", /A retry budget/, /After random delays/];
@@ -198,7 +198,7 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
   }
   await page.keyboard.press("Enter");
   await waitForResults(page);
-  assert.equal(await page.evaluate(() => document.activeElement.className), "step", "the results receive the focus");
+  assert.equal(await page.evaluate(() => document.activeElement.ariaLabel), "Step", "the results receive the focus");
 
   await advanceTo(page, "takeaway", () => page.keyboard.press("ArrowRight"));
   assert.match(await stepText(page), /3 of 3 correct/);

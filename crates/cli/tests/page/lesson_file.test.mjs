@@ -38,7 +38,7 @@ async function readSteps(page) {
   const steps = [];
   for await (const kind of walkSteps(page)) {
     // Only the playground can link to other lessons.
-    const text = await page.locator(".step > :not(.related), .counter, .sliders:visible label").allInnerTexts();
+    const text = await page.locator(".step-text > :not(.related), .counter, .sliders:visible label").allInnerTexts();
     const pictures = await page.locator(".stage svg[role=img]").evaluateAll((all) => all.map((svg) => svg.ariaLabel));
     assert.ok(pictures.length > 0, text.join());
     steps.push({ kind, text, pictures });

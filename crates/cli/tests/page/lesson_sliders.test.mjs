@@ -74,7 +74,7 @@ testWithEngine("wasm", "a slider replays the last slide with the run of the comm
   assert.equal(await shownDigest(page), digest);
 
   await advanceTo(page, "takeaway");
-  const shownTakeaway = async () => (await page.locator(".step").innerText()).replaceAll(/\s+/g, " ");
+  const shownTakeaway = async () => (await page.locator(".step-text").innerText()).replaceAll(/\s+/g, " ");
   const changedTakeaway = takeaway.replaceAll(/\s+/g, " ");
   assert.ok((await shownTakeaway()).includes(changedTakeaway));
 

@@ -25,7 +25,7 @@ const PAGES = {
   slides: { open: () => openPage("first-class"), stop: "#announcement", hasAxis: false },
   report: { open: () => openPage("split-brain"), stop: "#stop-text", hasAxis: true },
   "Raft view": { open: () => openPage("split-brain", { hash: "#view=raft&t=0" }), stop: "#raft-now", hasAxis: true },
-  lesson: { open: () => openPlayground({ hash: "#lesson=raft-intro" }), stop: ".step", hasAxis: false },
+  lesson: { open: () => openPlayground({ hash: "#lesson=raft-intro" }), stop: ".step-text", hasAxis: false },
   playground: { open: () => openPlayground(), stop: "#now", hasAxis: true },
 };
 

@@ -45,8 +45,11 @@ const PROJECTOR = /** @type {const} */ ({ viewport: { width: 1280, height: 720 }
 
 for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
   test(`the runs of ${name} end with its introduction until it is answered`, async () => {
-    const { page, context } = await fixture.visit("native", { hash: `#lesson=${name}` });
-    const [response] = await Promise.all([page.waitForResponse(/ask$/), page.reload()]);
+    const response = await fetch(`${fixture.addressOf("native")}ask`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ request: "lesson", lesson: name }),
+    });
     const { presentation } = await response.json();
     const slides = await decodeSlides(presentation);
     // Each run ends with the last slide that shows it.
@@ -61,7 +64,6 @@ for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
     for (const { data } of presentation.runs) {
       assert.ok(decodePageData(data).faults.every(({ from_ns }) => from_ns <= presentation.slides.at(-1).until_ns));
     }
-    await context.close();
   });
 
   testWithEngine(engine, `${name} grades the predictions, and then shows the rest of its run`, async (engine) => {
@@ -69,7 +71,7 @@ for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
     await answerQuestions(page, answers);
 
     await waitForResults(page);
-    assert.match(await page.locator(".step").innerText(), /Answer: /);
+    assert.match(await page.locator(".step-text").innerText(), /Answer: /);
     assert.deepEqual(await accessibilityViolations(page, ".story"), []);
 
     const steps = await stepToEnd(page);
@@ -78,7 +80,10 @@ for (const [name, [engine, answers, laterStep]] of Object.entries(LESSONS)) {
 
     await page.getByRole("button", { name: "Lesson" }).click();
     await advanceTo(page, "takeaway");
-    assert.match(await page.locator(".step").innerText(), new RegExp(`${answers.length} of ${answers.length} correct`));
+    assert.match(
+      await page.locator(".step-text").innerText(),
+      new RegExp(`${answers.length} of ${answers.length} correct`),
+    );
     assert.deepEqual(errors, []);
     await context.close();
   });

@@ -32,7 +32,7 @@ export class Story {
   /** @type {ParameterValues} How the parameters of the latest run differ from those of the original one. */
   #changes = {};
 
-  #text = buildElement("section", { class: "step", "aria-label": "Step", "aria-live": "polite", tabindex: 0 });
+  #text = buildElement("section", { class: "step-text", "aria-label": "Step", "aria-live": "polite", tabindex: 0 });
   #stage = new Stage((isPlaying) => this.#bar.showPlaying(isPlaying));
   #sliderArea = buildElement("div", { class: "slider-area" });
   #status = new RunStatus(() => this.#host.site?.stop());
