@@ -4,7 +4,7 @@ use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
 use super::lesson_pages::{render_slides, render_story};
 use super::list_command;
-use super::parameter_changes::{ParameterChange, apply_changes, format_sliders, with_example_change, without_sliders};
+use super::parameter_changes::{ParameterChange, apply_changes, example_option, format_sliders, without_sliders};
 use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::lesson_file::is_lesson_file;
@@ -379,9 +379,11 @@ impl LessonArgs {
         }
 
         if let Some(slider) = lesson_file.sliders.first() {
-            let changes = with_example_change(&self.prediction.changes, slider);
-            text += &format!("\nParameters to change:\n{}", format_sliders(&lesson_file.sliders));
-            text += &format!("For example:\n  {}\n", reveal_command(name, &changes, seed));
+            text += &format!(
+                "\nTo change a parameter, add an option such as `{}`:\n",
+                example_option(slider)
+            );
+            text += &format_sliders(&lesson_file.sliders);
         }
 
         if answer.is_some() && !review.grades.is_empty() {

@@ -52,23 +52,11 @@ pub(super) fn apply_changes(lesson: LessonFile, changes: &[ParameterChange]) -> 
         .map_err(|error| CliError::input(format!("--set: {}\nhelp: {}", error.problem, error.help)))
 }
 
-/// Returns `changes`, followed by one that moves `slider` to the end that is farther from its value.
-pub(super) fn with_example_change(changes: &[ParameterChange], slider: &Slider) -> Vec<ParameterChange> {
+/// Returns the option that moves `slider` to its far end.
+pub(super) fn example_option(slider: &Slider) -> String {
     let is_in_upper_half = slider.value > slider.min.midpoint(slider.max);
     let end = if is_in_upper_half { slider.min } else { slider.max };
-    let value = if end.fract() == 0.0 {
-        toml::Value::Integer(end as i64)
-    } else {
-        toml::Value::Float(end)
-    };
-
-    let mut changes = changes.to_vec();
-    changes.retain(|change| change.name != slider.parameter);
-    changes.push(ParameterChange {
-        name: slider.parameter.clone(),
-        value,
-    });
-    changes
+    format!("--set {}={end}", slider.parameter)
 }
 
 /// Returns the changes to the parameters that have no slider.
