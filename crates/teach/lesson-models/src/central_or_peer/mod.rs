@@ -29,7 +29,7 @@ const RESPONSE_TIME: &str = "response time without faults";
 const DELAYED: &str = "delayed by the crashed server";
 const SERVED_SERVER_DOWN: &str = "served in time, one server down";
 const SERVED_BALANCER_DOWN: &str = "served in time, one balancer down";
-const SERVED_IN_SURGE: &str = "served in time, late in the surge";
+const SERVED_IN_SURGE: &str = "served at the end of the surge";
 
 const TICK_MS: u64 = 5;
 /// The one-way delay between any two hosts.
