@@ -140,3 +140,12 @@ fn related_lessons_are_printed_and_must_exist() {
     let output = dir.run_expecting(exit::BAD_INPUT, "lesson mine.toml");
     assert!(output.err.contains("did you mean `tcp-states`?"), "{}", output.err);
 }
+
+#[test]
+fn revealed_lesson_is_also_written_as_a_page() {
+    let dir = TestDir::new();
+    let output = dir.run_expecting(exit::OK, "lesson raft-election --reveal --html page.html");
+
+    assert!(output.out.contains("The answer is"), "{}", output.out);
+    assert!(dir.path("page.html").exists());
+}

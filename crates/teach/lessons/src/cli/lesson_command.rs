@@ -66,10 +66,10 @@ struct PredictionArgs {
     #[arg(long, conflicts_with_all = ["answer", "student"])]
     reveal: bool,
     /// Write the lesson to FILE, as a page that works offline.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student", "reveal"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student"])]
     html: Option<PathBuf>,
     /// Write the lesson's slides for a projector to FILE.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student", "reveal", "html"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["answer", "student", "html"])]
     slides: Option<PathBuf>,
 }
 
@@ -87,6 +87,11 @@ impl PredictionArgs {
         given
             .into_iter()
             .find_map(|(option, is_given)| is_given.then_some(option))
+    }
+
+    /// Returns the file of `--html` or `--slides`.
+    fn page_path(&self) -> Option<&Path> {
+        self.html.as_deref().or(self.slides.as_deref())
     }
 
     /// Parses `--answer`, if it was given.
@@ -180,8 +185,9 @@ impl LessonArgs {
         let submission_path = self.submission_path(name, &lesson_file)?;
 
         // The pages ask the questions themselves.
-        if let Some(path) = options.html.as_ref().or(options.slides.as_ref()) {
-            return self.write_page(name, &mut lesson_file, path, terminal);
+        if options.page_path().is_some() && !options.reveal {
+            let comparison = simulate_all(&mut lesson_file, seed, terminal)?;
+            return self.write_page(name, &lesson_file, &comparison, terminal);
         }
 
         // Reject invalid answers before any output, unless the questions depend on the runs.
@@ -212,32 +218,34 @@ impl LessonArgs {
             self.print_results(name, &lesson_file, &results, submission_path.as_deref(), terminal);
         }
 
-        Ok(claims_status(&results.comparison))
+        self.write_page(name, &lesson_file, &results.comparison, terminal)
     }
 
-    /// Writes the file of `--html` or `--slides`.
+    /// Writes the file of `--html` or `--slides`, if either was given. Returns the command's status.
     fn write_page(
         &self,
         name: &str,
-        lesson_file: &mut LessonFile,
-        path: &Path,
+        lesson_file: &LessonFile,
+        comparison: &VariantComparison,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
-        let seed = self.seed.seed;
-        let comparison = simulate_all(lesson_file, seed, terminal)?;
+        let status = claims_status(comparison);
+        let Some(path) = self.prediction.page_path() else {
+            return Ok(status);
+        };
 
         let page = if self.prediction.slides.is_some() {
-            render_slides(lesson_file, &comparison, terminal)?
+            render_slides(lesson_file, comparison, terminal)?
         } else {
             // The page adds the values of its sliders to the command.
             let changes = without_sliders(&self.prediction.changes, &lesson_file.sliders);
-            let command = reveal_command(name, &changes, seed);
-            render_story(lesson_file, &comparison, command, terminal)?
+            let command = reveal_command(name, &changes, comparison.seed);
+            render_story(lesson_file, comparison, command, terminal)?
         };
 
         let mut write_errors = DeferredWriteErrors::default();
         write_errors.write_html(&page, path, terminal)?;
-        Ok(write_errors.final_status(claims_status(&comparison)))
+        Ok(write_errors.final_status(status))
     }
 
     /// Shows the questions, takes the answers from `--answer` or from the terminal, and simulates all variants. Returns

@@ -329,11 +329,15 @@ impl Question {
         let unit = claim.map_or("", |claim| claim.unit.as_str());
         let format_value = |value: f64| format!("{} {unit}", round_to_tenth(value)).trim_end().to_owned();
 
-        let solution = match (measured.map(format_value), expected.map(format_value)) {
+        let solution = match (measured.map(format_value), expected) {
             (None, _) => "not measured".into(),
             (Some(measured), None) => format!("{measured} in this run"),
-            (Some(measured), Some(expected)) if measured == expected => measured,
-            (Some(measured), Some(expected)) => format!("about {expected} (this run: {measured})"),
+            (Some(measured), Some(expected)) if measured == format_value(expected) => measured,
+            (Some(measured), Some(expected)) => {
+                // A decimal place would suggest a precision that a sample does not have.
+                let rounded = if expected < 10.0 { expected } else { expected.round() };
+                format!("about {} (this run: {measured})", format_value(rounded))
+            }
         };
 
         let given = answer.parse().ok().map(round_to_tenth);
