@@ -130,7 +130,7 @@ impl HttpConnection {
             Some(to) => sim_state.network().round_trip_latency(host.id(), to),
             None => Duration::ZERO,
         };
-        let call = CallGuard::round_trip(host, server, &format!("connecting to {server}"), round_trip);
+        let call = CallGuard::round_trip(host, server, &format!("connecting to {server} / connected"), round_trip);
         let stream = host.connect(server, PORT).await?;
         call.complete();
 
