@@ -65,7 +65,7 @@ fn printed_commands_repeat_the_changes() {
     let answered = dir.run_expecting(exit::OK, &format!("{lesson} --answer 50,50,A")).out;
     assert_contains(&answered, &format!("{lesson} --seed 0 --reveal"));
     assert_contains(&answered, "west=1  1 to 5  Servers in the west");
-    assert_contains(&answered, &format!("{lesson} --set east=5 --seed 0 --reveal"));
+    assert_contains(&answered, "such as `--set east=5`");
 }
 
 #[test]
