@@ -1,6 +1,6 @@
 //! The table `[lesson.network]`, which says how the places of a run are drawn.
 
-use schism_lesson_models::text_template::{TemplateError, TextValues};
+use schism_lesson_models::text_template::TextValues;
 use schism_lesson_models::validation_error::ValidationError;
 use serde::{Deserialize, Serialize};
 
@@ -96,7 +96,7 @@ impl NumberTemplate {
     pub(crate) fn evaluate(&self, values: &TextValues) -> Result<f64, ValidationError> {
         let text = match self {
             NumberTemplate::Number(number) => number.to_string(),
-            NumberTemplate::Text(template) => values.fill(template).map_err(|error: TemplateError| error.cause)?.text,
+            NumberTemplate::Text(template) => values.fill(template)?.text,
         };
 
         // A placeholder separates thousands with commas.

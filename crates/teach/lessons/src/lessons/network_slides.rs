@@ -132,7 +132,8 @@ impl NetworkPresentation<'_> {
 
         let has_ended = |run: &&NetworkRun| run.results.simulated_s + 1e-6 < until.as_secs_f64();
         if from >= until || runs.iter().any(has_ended) {
-            let (from_s, until_s) = (from.as_secs_f64(), until.as_secs_f64());
+            let from_s = from.as_secs_f64();
+            let until_s = until.as_secs_f64();
             let problem = format!("its run has no period from {from_s} s to {until_s} s");
             return Err(SlideError::contradiction(problem));
         }

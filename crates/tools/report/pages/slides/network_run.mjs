@@ -133,7 +133,7 @@ export const excerptsOf = cachedBySlide((slide) =>
 export const isUnderWay = ({ from, until }, t) => from < t && t <= until;
 
 /**
- * Returns whether a span is under way at any time of a period.
+ * Returns whether a span is in progress at any time of a period.
  * @param {Period} span
  * @param {Period} period
  */

@@ -73,7 +73,7 @@ export const isDelivered = ({ span }) => span.type.kind !== "lost";
 const sorted = (times) => times.toSorted((a, b) => a - b);
 
 /**
- * Returns a function that finds the items that are under way at a time of `period`, in their given order.
+ * Returns a function that finds the items that are in progress at a time of `period`, in their given order.
  * @template {Period} Item
  * @param {Item[]} items
  * @param {Period} period
@@ -95,7 +95,7 @@ function indexByTime(items, period) {
 }
 
 /**
- * Returns the largest number of items that are under way at one time of `period`.
+ * Returns the largest number of items that are in progress at one time of `period`.
  * @param {Period[]} items
  * @param {Period} period
  */
