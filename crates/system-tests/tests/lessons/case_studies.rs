@@ -61,7 +61,7 @@ fn incident_is_reproducible_and_has_measured_evidence_and_representative_request
 
         if case.inquiries.iter().any(|inquiry| inquiry.shows_traces) {
             let served: Vec<_> = run_result
-                .representative_requests()
+                .representative_requests
                 .iter()
                 .map(|request| request.served)
                 .collect();

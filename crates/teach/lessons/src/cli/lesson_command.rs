@@ -3,13 +3,13 @@
 use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
 use super::lesson_pages::{render_slides, render_story};
+use super::lesson_runs::{load_lesson, simulate, simulate_all};
 use super::list_command;
 use super::parameter_changes::{ParameterChange, apply_changes, example_option, format_sliders, without_sliders};
 use super::submission_file::write_submission;
-use super::terminal_io::{print_text, prompt, usage_error, with_progress};
-use crate::lessons::lesson_file::is_lesson_file;
+use super::terminal_io::{print_text, prompt, usage_error};
 use crate::lessons::lesson_text::student_seed;
-use crate::lessons::{self, LessonFile, VariantComparison, case_study};
+use crate::lessons::{LessonFile, VariantComparison, case_study};
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
@@ -20,12 +20,9 @@ use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files::portable_scenario_arg;
 use schism_commands::{CliError, CommandStatus, SeedArg, Terminal};
-use schism_lesson_models::model_description::LessonVariant;
 use schism_report::command_name;
 use schism_report::json_lines::to_json_line;
-use schism_report::terminal_style::{Highlight, LINE_WIDTH, wrap_text};
-use schism_scenario::name_suggestions::allowed_names_help;
-use schism_scenario::size_limits;
+use schism_report::terminal_style::Highlight;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -409,19 +406,6 @@ impl LessonArgs {
     }
 }
 
-/// Runs `variants` of a lesson with a progress bar.
-fn simulate(
-    lesson_file: &LessonFile,
-    variants: impl Iterator<Item = &'static LessonVariant>,
-    seed: u64,
-    terminal: &Terminal,
-) -> Result<VariantComparison, schism_run::RunError> {
-    let variants: Vec<_> = variants.collect();
-    with_progress(terminal, variants.len(), |on_progress| {
-        lessons::compare_with_progress(&*lesson_file.model, variants, seed, on_progress)
-    })
-}
-
 /// Returns the command that runs a lesson with `changes`.
 fn lesson_command(name: &str, changes: &[ParameterChange]) -> String {
     let mut command = format!("{} lesson {}", command_name(), portable_scenario_arg(name));
@@ -434,58 +418,6 @@ fn lesson_command(name: &str, changes: &[ParameterChange]) -> String {
 /// Returns the command that shows all results of a lesson.
 fn reveal_command(name: &str, changes: &[ParameterChange], seed: u64) -> String {
     format!("{} --seed {seed} --reveal", lesson_command(name, changes))
-}
-
-/// Loads the built-in lesson called `name`, or else the lesson file at that path.
-fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
-    if let Some(builtin) = lessons::find_lesson(name) {
-        return Ok(builtin);
-    }
-
-    let path = Path::new(name);
-    if !path.exists() {
-        let names = [lessons::lesson_registry::lesson_names(), case_study::case_names()].concat();
-        let allowed = allowed_names_help(name, names);
-        return Err(CliError::input(format!(
-            "no lesson, case study or file named `{name}`; {allowed}"
-        )));
-    }
-
-    let text = size_limits::read_scenario_file(path)
-        .map_err(|error| CliError::input(format!("cannot read {name}: {error}")))?;
-    if !is_lesson_file(&text) {
-        let help = format!(
-            "to run it as a scenario:\n  {} compare {}",
-            command_name(),
-            portable_scenario_arg(name)
-        );
-        return Err(CliError::input(format!("{name} is not a lesson file; {help}")));
-    }
-
-    LessonFile::parse(name, &text).map_err(CliError::from)
-}
-
-/// Runs all variants. For a modified lesson, also determines the correct choices, and lists the questions that no longer
-/// apply.
-fn simulate_all(
-    lesson_file: &mut LessonFile,
-    seed: u64,
-    terminal: &mut Terminal,
-) -> Result<VariantComparison, CliError> {
-    let comparison = simulate(lesson_file, lesson_file.model.variants().iter(), seed, terminal)?;
-    let LessonFile { lesson, model, .. } = lesson_file;
-    if !lesson.needs_answer_key() {
-        return Ok(comparison);
-    }
-
-    with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, &comparison))?;
-    if !terminal.json {
-        for (number, reason) in &lesson.skipped {
-            let text = format!("The file's question {number} is skipped: with these parameters, {reason}.");
-            print_text(terminal, &format!("\n{}\n", wrap_text(&text, LINE_WIDTH, 0)));
-        }
-    }
-    Ok(comparison)
 }
 
 /// Prints the evidence and the questions, without the answers.

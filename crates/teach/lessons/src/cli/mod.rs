@@ -4,6 +4,7 @@ mod case_study_command;
 mod grade_command;
 mod lesson_command;
 mod lesson_pages;
+mod lesson_runs;
 mod list_command;
 mod parameter_changes;
 mod submission_file;

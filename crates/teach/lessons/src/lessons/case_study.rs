@@ -132,8 +132,8 @@ pub struct CaseRun {
     pub symptom: MeasuredEvidence,
     /// The finding of each inquiry, in order.
     pub findings: Vec<MeasuredEvidence>,
-    /// The timeline of each request.
-    pub(crate) timelines: Vec<RequestTimeline>,
+    /// The slowest failed request and the median successful one, where they exist.
+    pub representative_requests: Vec<RequestTimeline>,
     /// The digest of the run.
     pub digest: Digest,
 }
@@ -194,19 +194,17 @@ impl MeasuredEvidence {
     }
 }
 
-impl CaseRun {
-    /// Returns the slowest failed request and the median successful one.
-    pub fn representative_requests(&self) -> Vec<&RequestTimeline> {
-        let ended = self.timelines.iter().filter(|request| request.ended.is_some());
-        let (mut served, mut unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
-            ended.partition(|request| request.served == Some(true));
-        served.sort_by_key(|request| (request.latency(), request.at));
-        unserved.sort_by_key(|request| (request.latency(), request.at));
+/// Returns the slowest failed request and the median successful one.
+fn representative_requests(requests: &[TracedRequest]) -> Vec<RequestTimeline> {
+    let mut ended: Vec<&TracedRequest> = requests.iter().filter(|request| request.ended.is_some()).collect();
+    ended.sort_by_key(|request| (request.latency(), request.at));
+    let (served, unserved): (Vec<&TracedRequest>, Vec<&TracedRequest>) =
+        ended.into_iter().partition(|request| request.served == Some(true));
 
-        let slowest_unserved = unserved.last().copied();
-        let median_served = served.get(served.len() / 2).copied();
-        [slowest_unserved, median_served].into_iter().flatten().collect()
-    }
+    let slowest_unserved = unserved.last();
+    let median_served = served.get(served.len() / 2);
+    let chosen = [slowest_unserved, median_served].into_iter().flatten();
+    chosen.map(|request| request.to_timeline()).collect()
 }
 
 impl CaseStudy {
@@ -266,13 +264,7 @@ impl CaseStudy {
         Ok(CaseRun {
             symptom: measure(&self.symptom),
             findings: self.inquiries.iter().map(|inquiry| measure(&inquiry.finding)).collect(),
-            timelines: run
-                .results
-                .traces
-                .requests
-                .iter()
-                .map(TracedRequest::to_timeline)
-                .collect(),
+            representative_requests: representative_requests(&run.results.traces.requests),
             digest: run.digest,
         })
     }

@@ -4,6 +4,7 @@ use rayon::prelude::*;
 use schism_lesson_models::model_description::LessonVariant;
 use schism_lesson_models::model_trait::{LessonModel, VariantResults, VariantSetup};
 use schism_lesson_models::predictions::{CheckedClaim, check_predictions};
+use schism_playground::engine::{RequestMonitor, RunProgress};
 use schism_run::RunError;
 use schism_sim::sim::SimulationError;
 use schism_trace::digest::{Digest, DigestHasher, compute};
@@ -84,24 +85,30 @@ pub fn compare_with_progress(
     Ok(build_comparison(model, seed, runs))
 }
 
-/// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads. Calls
-/// `should_continue` before each run.
+/// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads.
+/// Reports to `monitor` before each run and after the last.
 ///
 /// # Errors
-/// Returns an error if a variant cannot be run or if `should_continue` returns `false`.
+/// Returns an error if a variant cannot be run or if `monitor` cancels the runs.
 pub fn compare_sequentially(
     model: &dyn LessonModel,
     variants: impl IntoIterator<Item = &'static LessonVariant>,
     seed: u64,
-    should_continue: &dyn Fn() -> bool,
+    monitor: RequestMonitor<'_>,
 ) -> Result<VariantComparison, RunError> {
+    let variants: Vec<_> = variants.into_iter().collect();
+    let total = variants.len();
+    let report = |done| (monitor.on_progress)(RunProgress { done, total });
+
     let mut runs = Vec::new();
     for variant in variants {
-        if !should_continue() {
+        report(runs.len());
+        if !(monitor.should_continue)() {
             return Err(SimulationError::Stopped.into());
         }
         runs.push(run_variant(model, model.setup(variant, seed))?);
     }
+    report(total);
     Ok(build_comparison(model, seed, runs))
 }
 

@@ -52,7 +52,7 @@ pub(super) fn case_study_state(
 
     let requests = view
         .shows_traces
-        .then(|| RequestSpanTable::from_requests(view.run.representative_requests()));
+        .then(|| RequestSpanTable::from_requests(&view.run.representative_requests));
     let response = CaseResponse {
         view,
         identity: RunIdentity::new(seed),

@@ -11,13 +11,12 @@ use crate::lessons::{LessonFile, VariantComparison, builtin_lessons, compare_seq
 use crate::report::lesson_view::{LessonPrompt, LessonRunsView, Solution};
 use crate::report::student_submission::{Submission, parse_student_id};
 use crate::report::terminal_text::split_paragraphs;
-use schism_playground::engine::{JsonSeed, RequestMonitor, RunProgress, build_target};
+use schism_playground::engine::{JsonSeed, RequestMonitor, build_target};
 use schism_playground::lesson_page::render_offline_page;
 use schism_report::command_name;
 use schism_report::html::viewer_data::to_compressed_json;
 use schism_report::json_lines::to_json_line;
 use schism_report::slides::DeckError;
-use schism_run::RunError;
 use serde::{Deserialize, Serialize};
 
 /// The lesson and seed that a request refers to.
@@ -266,14 +265,9 @@ pub(super) fn list() -> String {
 ///
 /// # Errors
 /// Returns an error if the lesson, student ID or seed is invalid, or if the run is cancelled.
-pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> bool) -> Result<String, RequestError> {
+pub(super) fn questions(request: &LessonRequest, monitor: RequestMonitor<'_>) -> Result<String, RequestError> {
     let (lesson_file, seed) = request.load()?;
-    let comparison = compare_sequentially(
-        &*lesson_file.model,
-        lesson_file.introductory_variants(),
-        seed,
-        should_continue,
-    )?;
+    let comparison = compare_sequentially(&*lesson_file.model, lesson_file.introductory_variants(), seed, monitor)?;
 
     let response = LessonResponse::new(&lesson_file, &comparison, request.student.as_deref())?;
     Ok(to_json_line("lesson", response))
@@ -291,32 +285,13 @@ pub(super) fn results(request: ResultsRequest, monitor: RequestMonitor<'_>) -> R
         lesson_file = lesson_file.with_parameters(&set)?;
     }
 
-    let comparison = run_all_variants(&lesson_file, seed, monitor)?;
+    let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, monitor)?;
     let mut response = ResultsResponse::new(&lesson_file, &comparison, reveal_command(&lesson_file, seed))?;
     // Other parameters can have other answers. Finding them would need a run for each choice.
     if !set.is_empty() {
         response.solutions.clear();
     }
     Ok(to_json_line("results", response))
-}
-
-fn run_all_variants(
-    lesson_file: &LessonFile,
-    seed: u64,
-    monitor: RequestMonitor<'_>,
-) -> Result<VariantComparison, RunError> {
-    let variants = lesson_file.model.variants();
-    let total = variants.len();
-    let report = |done| (monitor.on_progress)(RunProgress { done, total });
-
-    // Each variant is taken from the iterator when the one before it has finished.
-    let reported_variants = variants.iter().enumerate().map(|(done, variant)| {
-        report(done);
-        variant
-    });
-    let comparison = compare_sequentially(&*lesson_file.model, reported_variants, seed, monitor.should_continue)?;
-    report(total);
-    Ok(comparison)
 }
 
 fn reveal_command(lesson_file: &LessonFile, seed: u64) -> String {
@@ -334,7 +309,7 @@ pub(super) fn grade(
 ) -> Result<String, RequestError> {
     let (lesson_file, seed) = request.load()?;
     let normalized_answer = lesson_file.lesson.parse_answers(&answer.join(","))?;
-    let comparison = run_all_variants(&lesson_file, seed, monitor)?;
+    let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, monitor)?;
     let grades = grade_answers(&lesson_file.lesson, &normalized_answer, &comparison.claims);
 
     let submission_file = request.student.as_ref().map(|id| {

@@ -65,7 +65,7 @@ impl Extension for Classroom {
         let request = serde_json::from_str(request).map_err(RequestError::Malformed)?;
         let response = match request {
             ClassroomRequest::Lessons => lesson_api::list(),
-            ClassroomRequest::Lesson { run } => lesson_api::questions(&run, monitor.should_continue)?,
+            ClassroomRequest::Lesson { run } => lesson_api::questions(&run, monitor)?,
             ClassroomRequest::Results(request) => lesson_api::results(request, monitor)?,
             ClassroomRequest::Answer { run, answer } => lesson_api::grade(&run, &answer, monitor)?,
             ClassroomRequest::Case { case, seed, steps } => {

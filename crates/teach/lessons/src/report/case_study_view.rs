@@ -296,9 +296,9 @@ impl<'a> CaseStudyView<'a> {
         }
 
         let requests = if self.shows_traces {
-            self.run.representative_requests()
+            self.run.representative_requests.as_slice()
         } else {
-            Vec::new()
+            &[]
         };
         let fields = json!({
             "name": self.name,
@@ -356,13 +356,13 @@ impl<'a> CaseStudyView<'a> {
             return String::new();
         };
         let requests = if self.case.inquiries[number - 1].shows_traces {
-            self.run.representative_requests()
+            self.run.representative_requests.as_slice()
         } else {
-            Vec::new()
+            &[]
         };
 
         let waterfalls: String = requests
-            .into_iter()
+            .iter()
             .map(|request| format_waterfall(request, 8) + "\n")
             .collect();
         format!("{}\n{waterfalls}", wrap_with_prefix("      > ", finding, 8))

@@ -25,6 +25,6 @@ impl RunProgress {
 pub struct RequestMonitor<'a> {
     /// Called before each simulation step. If it returns `false`, the request stops with an error.
     pub should_continue: &'a dyn Fn() -> bool,
-    /// Called before and after each run of a request that runs all variants of a lesson.
+    /// Called before and after each run of a variant of a lesson.
     pub on_progress: &'a dyn Fn(RunProgress),
 }

@@ -63,7 +63,6 @@ function paintTray(pen, { tray, box, caption }, t) {
     "g",
     { "data-tray": tray.kind },
     tray.kind === "waiting" && paintQueue(pen, box),
-
     tray.limit !== null && paintSlots(pen, cells, pitch),
     isUnlimited && shape("rect", { ...box, rx: 0.25 * pen.em, fill: pen.theme.paper, stroke: pen.theme.line }),
     isWorkers(tray) && cells.map((centre, index) => paintWorker(pen, centre, pitch, shown[index]?.span, t)),
@@ -102,8 +101,8 @@ function layoutCells(tray, box, em) {
   const pitch = Math.max(pitchOf(rows), Math.min(MIN_PITCH * em, height, width));
   const columns = Math.min(Math.ceil(wanted / rows), Math.max(1, Math.floor(width / pitch + 0.01)));
   const centre = centreOf(box);
-  // A fixed number of places is centred, and other trays fill from an edge.
 
+  // A fixed number of places is centred, and other trays fill from an edge.
   const reach = (isFixed ? (columns - 1) * pitch : width - pitch) / 2;
   const firstX = centre.x + (isQueue ? reach : -reach);
   const cells = Array.from({ length: Math.min(tray.scale, rows * columns) }, (_, index) => ({

@@ -130,7 +130,7 @@ export const excerptsOf = cachedBySlide((slide) =>
  * @param {Period} span
  * @param {number} t
  */
-export const isUnderWay = ({ from, until }, t) => from < t && t <= until;
+export const isInProgress = ({ from, until }, t) => from < t && t <= until;
 
 /**
  * Returns whether a span is in progress at any time of a period.

@@ -1,5 +1,5 @@
 // Indexes the traffic during a slide by time, so that the work for a frame does not grow with the length of the run.
-import { cachedBySlide, excerptsOf, isUnderWay, messagesOf, stepTimesOf, touches } from "#slides/network_run.mjs";
+import { cachedBySlide, excerptsOf, isInProgress, messagesOf, stepTimesOf, touches } from "#slides/network_run.mjs";
 
 /** @import { NetworkPart } from "#json" */
 /** @import { Excerpt, Link, Marker, Message, Period, Span, Traffic, Tray, TrayKind } from "#slides/network.d.ts" */
@@ -91,7 +91,7 @@ function indexByTime(items, period) {
     const last = bucketOf(item.until);
     for (let bucket = bucketOf(item.from); bucket <= last; bucket++) buckets[bucket].push(item);
   }
-  return (t) => buckets[bucketOf(t)].filter((item) => isUnderWay(item, t));
+  return (t) => buckets[bucketOf(t)].filter((item) => isInProgress(item, t));
 }
 
 /**
