@@ -16,15 +16,15 @@ jobs:
     # Not ubuntu-latest, because a replay needs the same interpreter and libraries.
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/cache@v4
+      - uses: actions/checkout@v7
+      - uses: actions/cache@v6
         with:
           path: |
             ~/.cargo/registry
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
       - run: cargo build --locked --release --package schism-cli
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: schism
           path: target/release/schism
@@ -38,8 +38,8 @@ jobs:
       matrix:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           name: schism
       - name: Allow user namespaces, and check that unmodified programs can run
@@ -71,7 +71,7 @@ jobs:
             mv new.trace "${recording%.toml}.trace"
           done
       # The log, the versions of the runner's packages, the recordings with their traces, and the system that they ran.
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: part-${{ matrix.shard }}
@@ -86,10 +86,10 @@ jobs:
     if: ${{ always() && needs.build.result == 'success' }}
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: schism
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: part-*
           merge-multiple: true
@@ -98,7 +98,7 @@ jobs:
       - run: ./schism sweep merge part-*.jsonl --out all.jsonl --junit junit.xml --markdown summary.md --annotations
       - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
         if: always()
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: sweep
