@@ -141,7 +141,7 @@ impl LessonModel for OneRegion {
         claims.add(CONNECT_TIME, EYEBALLS, connect_time, tolerance, rationale);
     }
 
-    /// Returns one request per user, whose kind is the index of the user's attributes in [`User::all`].
+    /// Returns one request per user, whose kind is the index of the user's attributes in `User::all`.
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let mut load = paced_arrivals(&mut stream, USERS_PER_S, MEASURED.until_s, 0);
