@@ -26,9 +26,14 @@ impl Response {
 pub(crate) struct Connection(BufReader<TcpStream>);
 
 impl Connection {
+    /// Opens a connection that outlasts every timeout of the server.
     pub(crate) fn open(port: u16) -> io::Result<Connection> {
+        Connection::open_with_timeout(port, Duration::from_secs(90))
+    }
+
+    pub(crate) fn open_with_timeout(port: u16, read_timeout: Duration) -> io::Result<Connection> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(Duration::from_secs(90)))?;
+        stream.set_read_timeout(Some(read_timeout))?;
         Ok(Connection(BufReader::new(stream)))
     }
 

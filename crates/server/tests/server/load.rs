@@ -7,6 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
+/// The time after which a client tries another node. It must be well below the limit of [`wait_for`], because wine does not
+/// always report that the process at the other end of a connection has been killed.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A client that keeps its connection to a node for as long as that serves it.
 struct Client {
     ports: Vec<u16>,
@@ -25,7 +29,7 @@ impl Client {
     fn attempt(&mut self, head: &str, body: &[u8], final_statuses: &[u16]) -> Option<Vec<u8>> {
         let mut connection = self.connection.take().or_else(|| {
             self.ports.rotate_left(1);
-            Connection::open(self.ports[0]).ok()
+            Connection::open_with_timeout(self.ports[0], ATTEMPT_TIMEOUT).ok()
         })?;
 
         let response = connection.request(head, body).ok()?;
@@ -45,13 +49,13 @@ impl Client {
     }
 }
 
-/// Calls `send` once for each of `numbers`, from 64 clients at a time.
-fn in_parallel(cluster: &Cluster, numbers: Range<u64>, send: impl Fn(&mut Client, u64) + Sync) {
+/// Calls `send` once for each of `numbers`, from `client_count` clients at a time.
+fn in_parallel(cluster: &Cluster, client_count: usize, numbers: Range<u64>, send: impl Fn(&mut Client, u64) + Sync) {
     let next = AtomicU64::new(numbers.start);
     let take_number = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|number| numbers.contains(number));
 
     thread::scope(|scope| {
-        for _ in 0..64 {
+        for _ in 0..client_count {
             let mut client = Client::new(cluster);
             let send = &send;
             scope.spawn(move || {
@@ -64,7 +68,7 @@ fn in_parallel(cluster: &Cluster, numbers: Range<u64>, send: impl Fn(&mut Client
 }
 
 fn put_all(cluster: &Cluster, numbers: Range<u64>, key_count: u64, value: &[u8]) {
-    in_parallel(cluster, numbers, |client, number| {
+    in_parallel(cluster, 64, numbers, |client, number| {
         wait_for("a write", || client.try_put(number % key_count, value));
     });
 }
@@ -81,6 +85,9 @@ impl Drop for StopOnDrop<'_> {
 /// Kills the leader, any node or all nodes in turn, while eight clients write. Every write has its own key, so none hides the
 /// loss of another.
 fn assert_kills_lose_no_write(rounds: u32) {
+    // On a slow machine, the retries of many more clients can delay every vote beyond the short election timeout.
+    const CLIENTS: usize = 8;
+
     let options = [
         "--heartbeat-ms",
         "30",
@@ -110,7 +117,7 @@ fn assert_kills_lose_no_write(rounds: u32) {
 
     let acknowledged: Vec<u64> = thread::scope(|scope| {
         let stop = StopOnDrop(&has_ended);
-        let clients = (0..8).map(|_| Client::new(&cluster));
+        let clients = (0..CLIENTS).map(|_| Client::new(&cluster));
         let writers: Vec<_> = clients
             .map(|client| scope.spawn(|| write_until_the_end(client)))
             .collect();
@@ -138,7 +145,7 @@ fn assert_kills_lose_no_write(rounds: u32) {
         writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
     });
 
-    in_parallel(&cluster, 0..acknowledged.len() as u64, |client, index| {
+    in_parallel(&cluster, CLIENTS, 0..acknowledged.len() as u64, |client, index| {
         let key = acknowledged[index as usize];
         assert_eq!(String::from_utf8_lossy(&client.get(key)), key.to_string());
     });
