@@ -1,7 +1,9 @@
 """The notation of the probes. Run with no arguments to list them as JSON, or with a name to run one.
 
 A probe runs on the hosts n1 (10.0.0.1) and n2 (10.0.0.2), which start together. n1 runs the probe's function, prints
-the words that it returns, and exits. n2 runs `peer`. Times are in seconds since the process started.
+the words that it returns, and exits. n2 runs `peer`. Times are in seconds since the probe started in this process.
+
+With STOP_WHEN_READY set, the process stops itself before the probe starts, and waits for SIGCONT.
 """
 
 import errno
@@ -15,10 +17,10 @@ import time
 
 PORT = 7000
 PROBES = {}
-STARTED = time.monotonic()
 IS_N1 = socket.gethostname() == "n1"
 PEER = ("10.0.0.2" if IS_N1 else "10.0.0.1", PORT)
 OPEN = []  # Keeps sockets from being collected.
+started = None
 
 
 def fault(kind, at, length=None, **fields):
@@ -43,7 +45,7 @@ def probe(*faults, peer=None, variants=None):
 
 
 def now():
-    return time.monotonic() - STARTED
+    return time.monotonic() - started
 
 
 def at(seconds):
@@ -91,9 +93,15 @@ def keep(value):
 
 
 def main():
+    global started
     if len(sys.argv) == 1:
         return print(json.dumps([{"name": name, "faults": faults} for name, (_, _, faults) in PROBES.items()]))
     function, arguments, _ = PROBES[sys.argv[1]]
+
+    if os.environ.pop("STOP_WHEN_READY", None):
+        signal.raise_signal(signal.SIGSTOP)
+    started = time.monotonic()
+
     result = function and function(*arguments)
     if not IS_N1 or result is None:
         while True:
