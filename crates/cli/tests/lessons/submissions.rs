@@ -5,7 +5,6 @@ use crate::test_dir::{TestDir, assert_contains};
 use schism_lessons::lessons::find_lesson;
 use schism_lessons::lessons::lesson_text::student_seed;
 use schism_lessons::lessons::question::{Question, find_choice_letter};
-use schism_lessons::report::student_submission::Submission;
 
 /// The kind of choice with which a student answers every multiple-choice question.
 #[derive(Clone, Copy, PartialEq)]
@@ -75,17 +74,16 @@ fn tamper_with_submissions(dir: &TestDir) {
 }
 
 #[test]
-fn submission_with_lower_case_letters_is_graded() {
+fn submission_saved_as_utf16_is_graded() {
     let dir = TestDir::new();
     let answers = student_answers("pool-exhaustion", "ada", "23", Choices::Correct);
     let submit = format!("lesson pool-exhaustion --student ada --out class --answer {answers}");
     dir.run_expecting(exit::OK, &submit);
 
     let file = "class/ada-pool-exhaustion.json";
-    let mut submission: Submission = serde_json::from_slice(&std::fs::read(dir.path(file)).unwrap()).unwrap();
-    submission.answer[1].make_ascii_lowercase();
-    submission.checksum = submission.compute_checksum();
-    dir.write(file, &serde_json::to_string(&submission).unwrap());
+    let text = format!("\u{feff}{}", std::fs::read_to_string(dir.path(file)).unwrap());
+    let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(dir.path(file), utf16).unwrap();
 
     let output = dir.run_expecting(exit::OK, "lesson grade class --csv");
     assert_contains(&output.out, "ada,pool-exhaustion,2,2,");

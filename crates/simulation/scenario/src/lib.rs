@@ -34,6 +34,7 @@ pub mod shrink;
 pub mod size_limits;
 mod spec;
 pub mod system_names;
+pub mod text_input;
 #[cfg(test)]
 mod typescript;
 mod workload;

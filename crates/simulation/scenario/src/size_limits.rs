@@ -3,7 +3,8 @@
 //! A scenario may come from an untrusted source. The limits ensure that a run fits in a few GB of memory and that its
 //! recording can be read back.
 
-use std::io::{self, Read};
+use crate::text_input;
+use std::io;
 use std::path::Path;
 
 /// The maximum file size in bytes.
@@ -34,20 +35,16 @@ pub(crate) const MAX_TITLE_CHARS: usize = 200;
 /// Reads a file into a string, stopping at the size limit for scenarios.
 ///
 /// # Errors
-/// Returns an error if the file cannot be read, is not valid UTF-8, or exceeds the limit.
+/// Returns an error if the file cannot be read, is not text, or exceeds the limit.
 pub fn read_scenario_file(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    let length = std::fs::File::open(path)?
-        .take(MAX_FILE_BYTES + 1)
-        .read_to_string(&mut text)? as u64;
-    if length > MAX_FILE_BYTES {
-        let message = format!(
-            "file exceeds the size limit for scenarios ({} MiB)",
-            MAX_FILE_BYTES >> 20
-        );
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
-    }
-    Ok(text)
+    text_input::read_file(path, MAX_FILE_BYTES).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => {
+            let mebibytes = MAX_FILE_BYTES >> 20;
+            let message = format!("file exceeds the size limit for scenarios ({mebibytes} MiB)");
+            io::Error::new(io::ErrorKind::FileTooLarge, message)
+        }
+        _ => error,
+    })
 }
 
 /// Returns an upper bound on the number of values in a TOML document.

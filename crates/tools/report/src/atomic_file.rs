@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{File, Metadata};
-use std::io::{self, Write};
+use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 /// The number of names that are tried for a temporary file.
@@ -10,8 +10,8 @@ const MAX_TEMP_NAMES: u32 = 100;
 
 /// Atomically creates or replaces a file, creating its parent directories.
 ///
-/// An existing file is unchanged until the new content has been synced. Paths that are not regular files, such as
-/// `/dev/stdout` or a pipe, are written directly.
+/// An existing file is unchanged until the new content has been synced, or in a read-only directory, until there is room
+/// for it. Paths that are not regular files, such as `/dev/stdout` or a pipe, are written directly.
 ///
 /// # Errors
 /// Returns an error if `path` is a symbolic link or cannot be written. The message includes the path.
@@ -28,13 +28,12 @@ fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     }
 
     let existing = std::fs::metadata(path).ok();
-    // `/dev/stdout` is also a symbolic link, and points to a regular file if output is redirected.
-    let is_device = path.starts_with("/dev") || path.starts_with("/proc");
     let is_special_file = existing
         .as_ref()
-        .is_some_and(|metadata| is_device || !metadata.is_file());
+        .is_some_and(|metadata| names_descriptor(path) || !metadata.is_file());
     if is_special_file {
-        return std::fs::write(path, content);
+        // Truncation would erase a file that the shell has opened with `>>`.
+        return File::options().append(true).open(path)?.write_all(content);
     }
     if path.is_symlink() {
         let message = "it is a symbolic link; specify the target file instead";
@@ -42,6 +41,14 @@ fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     }
 
     replace_file(path, content, existing.as_ref())
+}
+
+/// Returns `true` for a name of an open file descriptor, which resolves to a regular file if output is redirected. Other
+/// paths under `/dev`, such as those in `/dev/shm`, can be ordinary files.
+fn names_descriptor(path: &Path) -> bool {
+    let Some(dir) = path.parent() else { return false };
+    let is_standard_stream = path == Path::new("/dev/stdout") || path == Path::new("/dev/stderr");
+    is_standard_stream || dir == Path::new("/dev/fd") || (dir.starts_with("/proc") && dir.ends_with("fd"))
 }
 
 /// Writes `content` to a temporary file with the permissions of the `existing` one, and renames it to `path`.
@@ -56,17 +63,31 @@ fn replace_file(path: &Path, content: &[u8], existing: Option<&Metadata>) -> io:
         std::fs::rename(&temp_path, path)
     });
 
-    match written {
-        Ok(()) => Ok(()),
-        // The user may be allowed to write the existing file but not to create files in its directory.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && existing.is_some() => {
-            std::fs::write(path, content)
-        }
-        Err(error) => {
-            let _ = std::fs::remove_file(&temp_path);
-            Err(error)
-        }
+    let Err(error) = written else { return Ok(()) };
+    let _ = std::fs::remove_file(&temp_path);
+
+    // The user may be allowed to write the existing file but not to create files in its directory.
+    match existing {
+        Some(existing) if error.kind() == io::ErrorKind::PermissionDenied => overwrite(path, content, existing.len()),
+        _ => Err(error),
     }
+}
+
+/// Overwrites a file in place. The file grows first, so that a full disk or a quota leaves the old content.
+fn overwrite(path: &Path, content: &[u8], old_length: u64) -> io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    let (head, tail) = content.split_at(old_length.min(content.len() as u64) as usize);
+
+    file.seek(SeekFrom::End(0))?;
+    if let Err(error) = file.write_all(tail).and_then(|()| file.sync_all()) {
+        file.set_len(old_length)?;
+        return Err(error);
+    }
+
+    file.rewind()?;
+    file.write_all(head)?;
+    file.set_len(content.len() as u64)?;
+    file.sync_all()
 }
 
 /// Returns a copy of a write error whose message includes `path`.
@@ -124,6 +145,41 @@ mod tests {
             "tw",
             "another process's temporary file should be untouched"
         );
+    }
+
+    #[test]
+    fn overwritten_file_grows_and_shrinks() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        for content in ["a", "a longer text"] {
+            std::fs::write(&path, "old").unwrap();
+            overwrite(&path, content.as_bytes(), 3).unwrap();
+            assert_eq!(std::fs::read_to_string(&path).unwrap(), content);
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn regular_file_under_dev_is_replaced_not_overwritten() {
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let path = dir.path().join("file");
+        std::fs::write(&path, "old").unwrap();
+        let old_file = File::open(&path).unwrap();
+
+        write_atomic(&path, "new").unwrap();
+        assert_eq!(io::read_to_string(old_file).unwrap(), "old");
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "new");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn redirected_descriptor_keeps_its_content() {
+        use std::os::fd::AsRawFd;
+
+        let mut log = tempfile::NamedTempFile::new().unwrap();
+        log.write_all(b"one ").unwrap();
+        write_atomic(Path::new(&format!("/dev/fd/{}", log.as_raw_fd())), "two").unwrap();
+        assert_eq!(std::fs::read_to_string(log.path()).unwrap(), "one two");
     }
 
     #[test]

@@ -115,7 +115,7 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
         ));
     }
     let text = size_limits::read_scenario_file(Path::new(name_or_path)).map_err(|error| {
-        let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
+        let help = "specify a text file or the name of a built-in scenario".to_string();
         ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
     })?;
 

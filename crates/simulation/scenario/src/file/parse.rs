@@ -49,7 +49,7 @@ impl RunInput {
         let root = Spanned::new(root.span(), root.get_ref());
 
         let input = if root.get_ref().contains_key("explicit") {
-            document.check_recording_version(&root)?;
+            document.check_version(root.get_ref(), RECORDING_VERSION)?;
             document.parse_recording(&root)?.into()
         } else {
             document.check_version(root.get_ref(), FORMAT_VERSION)?;
@@ -100,20 +100,6 @@ struct ExplicitHead {
 }
 
 impl TomlDocument<'_> {
-    fn check_recording_version(&self, root: &Table) -> Result<(), ScenarioError> {
-        // The usual remedy, to write the supported version, would not help: version 1 has other fields.
-        if let Some(version) = root.get_ref().get("version")
-            && compact_row_format::to_unsigned(version.get_ref()) == Some(1)
-        {
-            return Err(self.error(
-                version.span(),
-                "recordings of version 1 are no longer supported",
-                "record it again: run its scenario with the `seed` and `system` in `[explicit]`",
-            ));
-        }
-        self.check_version(root.get_ref(), RECORDING_VERSION)
-    }
-
     fn parse_scenario(&self, root: &Table) -> Result<Scenario, ScenarioError> {
         let settings = self.deserialize_rest(root, SCENARIO_FIELDS)?;
         let faults = match root.get_ref().get("faults") {

@@ -308,10 +308,9 @@ fn verify(submission: &Submission, lessons: &BTreeMap<String, LessonFile>) -> Re
     }
 
     let lesson_file = lesson_file.with_shuffled_choices(submission.seed);
-    // Earlier versions wrote the letters in lower case.
-    let answers: Vec<String> = submission.answer.iter().map(|answer| answer.to_uppercase()).collect();
+    let answers = &submission.answer;
     let parsed_answers = lesson_file.lesson.parse_answers(&answers.join(","));
-    if parsed_answers.as_ref() != Ok(&answers) {
+    if parsed_answers.as_ref() != Ok(answers) {
         return Ok(Err(Rejection::InvalidAnswers));
     }
 
@@ -321,7 +320,7 @@ fn verify(submission: &Submission, lessons: &BTreeMap<String, LessonFile>) -> Re
         return Ok(Err(Rejection::WrongDigest { expected: digest }));
     }
 
-    let grades = grade_answers(&lesson_file.lesson, &answers, &comparison.claims);
+    let grades = grade_answers(&lesson_file.lesson, answers, &comparison.claims);
     Ok(Ok(grades))
 }
 

@@ -2,7 +2,8 @@
 
 use crate::report::student_submission::Submission;
 use schism_commands::CliError;
-use std::io::{self, Read, Write};
+use schism_scenario::text_input;
+use std::io::{self, Write};
 use std::path::Path;
 
 /// Writes a submission to a new file.
@@ -25,11 +26,9 @@ const MAX_SUBMISSION_BYTES: u64 = 64 << 10;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error(transparent)]
-    Open(io::Error),
+    Io(io::Error),
     #[error("not a regular file")]
     NotRegularFile,
-    #[error("cannot read it as UTF-8 text: {0}")]
-    NotText(io::Error),
     #[error("exceeds the size limit for submissions ({} KiB)", MAX_SUBMISSION_BYTES >> 10)]
     TooLarge,
     #[error("invalid submission: {0}")]
@@ -41,21 +40,14 @@ pub(crate) enum ReadError {
 /// # Errors
 /// Returns an error if the file cannot be read, is not a regular file, is too large, or is not a valid submission.
 pub(crate) fn read_submission(file: &Path) -> Result<Submission, ReadError> {
-    let metadata = file.metadata().map_err(ReadError::Open)?;
+    let metadata = file.metadata().map_err(ReadError::Io)?;
     if !metadata.is_file() {
         return Err(ReadError::NotRegularFile);
     }
 
-    let mut text = String::new();
-    let opened = std::fs::File::open(file).map_err(ReadError::Open)?;
-    let length = opened
-        .take(MAX_SUBMISSION_BYTES + 1)
-        .read_to_string(&mut text)
-        .map_err(ReadError::NotText)?;
-    if length as u64 > MAX_SUBMISSION_BYTES {
-        return Err(ReadError::TooLarge);
-    }
-
-    // Editors on Windows may add a byte order mark.
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(ReadError::Invalid)
+    let text = text_input::read_file(file, MAX_SUBMISSION_BYTES).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => ReadError::TooLarge,
+        _ => ReadError::Io(error),
+    })?;
+    serde_json::from_str(&text).map_err(ReadError::Invalid)
 }
