@@ -19,18 +19,19 @@ class Client:
             tcp_user_timeout=config.library_timeout_s * 1000,
         )
         self.execute = self.connection.execute
-        self.commits_reads = config.settings.get("commits_reads", False)
+        # A read that writes to the log must be replicated like a write, so a deposed primary cannot complete it.
+        commits_reads = config.settings.get("commits_reads", False)
+        self.log_record = ", pg_logical_emit_message(true, 'read', '')" if commits_reads else ""
 
     def get(self, key):
-        # A read that writes to the log must be replicated like a write, so a deposed primary cannot complete it.
-        log_record = ", pg_logical_emit_message(true, 'read', '')" if self.commits_reads else ""
-        return self.execute(f"SELECT (SELECT v FROM kv WHERE k = %s){log_record}", [key]).fetchone()[0]
+        return self.execute(f"SELECT (SELECT v FROM kv WHERE k = %s){self.log_record}", [key]).fetchone()[0]
 
     def put(self, key, value):
         self.execute("INSERT INTO kv VALUES (%s, %s) ON CONFLICT (k) DO UPDATE SET v = excluded.v", [key, value])
 
     def delete(self, key):
-        self.execute("DELETE FROM kv WHERE k = %s", [key])
+        # A delete of an absent key logs nothing, which makes it a read.
+        self.execute(f"WITH deleted AS (DELETE FROM kv WHERE k = %s) SELECT 1{self.log_record}", [key])
 
     def cas(self, key, expected, value):
         while True:

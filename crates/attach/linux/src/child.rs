@@ -1,6 +1,9 @@
 //! The handle of a running program.
 
-use crate::exit_description::{describe_event, describe_exit, exit_reason, is_crash, is_orderly_exit};
+use crate::Command;
+use crate::exit_description::{
+    describe_event, describe_exit, exit_reason, is_crash, is_orderly_exit, is_unintended_crash,
+};
 use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::executor::process_table::ExitReason;
@@ -22,9 +25,9 @@ pub(crate) enum SignalScope {
 
 /// A program that runs on a simulated host.
 pub struct Child {
-    /// The program's standard input, if the command is [piped](crate::Command::piped).
+    /// The program's standard input, if the command is [piped](Command::piped).
     pub stdin: Option<PipeWriter>,
-    /// The program's standard output, if the command is [piped](crate::Command::piped).
+    /// The program's standard output, if the command is [piped](Command::piped).
     pub stdout: Option<PipeReader>,
     host: Host,
     output: Rc<Output>,
@@ -42,12 +45,13 @@ pub(crate) struct ChildEnds {
 
 impl Child {
     /// Creates the handle of a program, and the ends of its pipes and status channel that the process uses. Unless
-    /// `is_piped`, its input is closed and its output is only captured.
-    pub(crate) fn new(host: &Host, program: String, is_piped: bool) -> (Child, ChildEnds) {
+    /// `command` is piped, its input is closed and its output is only captured.
+    pub(crate) fn new(host: &Host, command: &Command) -> (Child, ChildEnds) {
+        let is_piped = command.is_piped;
         let (stdin_reader, stdin_writer) = pipe();
         let (stdout_reader, stdout_writer) = pipe();
         let (sender, status) = watch::channel(None);
-        let output = Rc::new(Output::new(host, program));
+        let output = Rc::new(Output::new(host, command));
 
         let ends = ChildEnds {
             stdin: stdin_reader,
@@ -143,9 +147,12 @@ impl Child {
         }
 
         // Anything else is a crash.
-        self.host
-            .sim_state()
-            .report_program_panic(self.host.id(), reason.to_string());
+        let sim_state = self.host.sim_state();
+        if is_unintended_crash(status) {
+            sim_state.report_program_crash(self.host.id(), reason.to_string());
+        } else {
+            sim_state.report_program_panic(self.host.id(), reason.to_string());
+        }
         std::future::pending().await
     }
 

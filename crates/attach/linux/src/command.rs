@@ -34,6 +34,7 @@ pub struct Command {
     home_dir: Option<PathBuf>,
     files: BTreeMap<String, String>,
     pub(crate) is_piped: bool,
+    pub(crate) syncs_writes: bool,
 }
 
 /// A command whose program has been found.
@@ -65,6 +66,7 @@ impl Command {
             home_dir: None,
             files: BTreeMap::new(),
             is_piped: false,
+            syncs_writes: false,
         }
     }
 
@@ -122,6 +124,13 @@ impl Command {
     /// error.
     pub fn piped(mut self) -> Command {
         self.is_piped = true;
+        self
+    }
+
+    /// Makes the program and its descendants open the files of the data directory with `O_DSYNC`.
+    #[doc(hidden)]
+    pub fn syncing_writes(mut self) -> Command {
+        self.syncs_writes = true;
         self
     }
 

@@ -21,6 +21,19 @@ const ERROR_MARKERS: [&str; 5] = [
 /// The starts of the lines with which Go, Java and Python begin to report an error that nothing has handled.
 const STACK_TRACE_MARKERS: [&str; 4] = ["panic: ", "fatal error: ", "Exception in thread ", PYTHON_TRACEBACK];
 const PYTHON_TRACEBACK: &str = "Traceback (most recent call last):";
+/// The start of the line with which Node.js ends the report of an uncaught exception. The report has no fixed first line.
+const NODE_REPORT_END: &str = "Node.js v";
+/// The start of a frame in the stack trace of Node.js.
+const NODE_FRAME: &str = "    at ";
+/// Parts of the errors with which Python, Java and Node.js report that a module is not installed.
+const MISSING_MODULE_MARKERS: [&str; 6] = [
+    "ImportError",
+    "ModuleNotFoundError",
+    "ClassNotFoundException",
+    "NoClassDefFoundError",
+    "Cannot find module",
+    "Cannot find package",
+];
 
 pub(crate) fn file_name(program: impl AsRef<Path>) -> String {
     program
@@ -32,8 +45,31 @@ pub(crate) fn file_name(program: impl AsRef<Path>) -> String {
 }
 
 /// Returns `true` if `line` is the first of a stack trace.
-pub(crate) fn has_stack_trace(line: &str) -> bool {
+fn starts_stack_trace(line: &str) -> bool {
     STACK_TRACE_MARKERS.iter().any(|marker| line.starts_with(marker))
+}
+
+/// Returns `true` if `line` shows that a program has printed a stack trace.
+pub(crate) fn has_stack_trace(line: &str) -> bool {
+    starts_stack_trace(line) || line.starts_with(NODE_REPORT_END)
+}
+
+/// Returns `true` if the error at the end of `output` is that a module is not installed.
+pub(crate) fn reports_missing_module(output: &str) -> bool {
+    let error = last_lines(output);
+    MISSING_MODULE_MARKERS.iter().any(|marker| error.contains(marker))
+}
+
+/// Returns the index of the line with the exception, if `lines` end with the report of Node.js.
+fn find_node_exception(lines: &[&str]) -> Option<usize> {
+    if !lines.last()?.starts_with(NODE_REPORT_END) {
+        return None;
+    }
+    let last_frame = lines.iter().rposition(|line| line.starts_with(NODE_FRAME))?;
+    // A message can have several lines, as that about a missing module does.
+    lines[..last_frame]
+        .iter()
+        .rposition(|line| !line.starts_with(' ') && line.contains("Error"))
 }
 
 /// Returns `true` if a process ended with a signal that reports a bug, as opposed to a request to end.
@@ -46,6 +82,16 @@ pub(crate) fn is_crash(status: ExitStatus) -> bool {
     );
     #[cfg(not(unix))]
     return status.code().is_none();
+}
+
+/// Returns `true` if a process has crashed in a way that it cannot have chosen in order to stop.
+pub(crate) fn is_unintended_crash(status: ExitStatus) -> bool {
+    // A program stops itself with SIGABRT. SIGBUS is how the kernel reports a disk error in a mapped file.
+    #[cfg(unix)]
+    if matches!(std::os::unix::process::ExitStatusExt::signal(&status), Some(6 | 7)) {
+        return false;
+    }
+    is_crash(status)
 }
 
 /// Returns `true` if a program chose to exit, as opposed to ending with a signal or a Rust panic.
@@ -82,7 +128,7 @@ pub fn last_lines(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
 
     // Python prints the innermost frame and the exception last, and goes on running after some tracebacks.
-    let trace_start = lines.iter().rposition(|line| has_stack_trace(line));
+    let trace_start = find_node_exception(&lines).or_else(|| lines.iter().rposition(|line| starts_stack_trace(line)));
     if let Some(start) = trace_start
         && lines[start] != PYTHON_TRACEBACK
     {
@@ -139,6 +185,22 @@ mod tests {
             Some("IOException: no space")
         );
         assert_eq!(error_line(""), None);
+    }
+
+    #[test]
+    fn exception_of_node_is_shown_and_classified() {
+        let report = |error: &str| {
+            let frames = "    at load (node:internal/main:1:2)\n".repeat(10);
+            format!("main.js:3\n  throw error;\n  ^\n\n{error}\n{frames}\nNode.js v26.0.0\n")
+        };
+
+        let bug = report("TypeError: log is undefined");
+        assert!(bug.lines().any(has_stack_trace));
+        assert!(last_lines(&bug).starts_with("TypeError: log is undefined\n    at "));
+        assert!(!reports_missing_module(&bug));
+        assert!(reports_missing_module(&report(
+            "Error: Cannot find module 'a'\nRequire stack:\n- main.js"
+        )));
     }
 
     #[test]

@@ -28,6 +28,8 @@ mod command;
 mod error;
 mod exit_description;
 mod fixed_paths;
+#[cfg(target_os = "linux")]
+mod installed_software;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod linux;
 #[cfg(target_os = "linux")]
@@ -36,6 +38,8 @@ mod output;
 mod pipe;
 mod placeholders;
 mod python;
+#[cfg(target_os = "linux")]
+mod read_only;
 mod spawn;
 mod wait_queue;
 
@@ -44,6 +48,8 @@ pub use command::{Command, DATA_DIR, RUN_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
 pub use fixed_paths::PROJECT_DIR;
+#[cfg(target_os = "linux")]
+pub use installed_software::contains_code;
 pub use linux::CpuPin;
 #[cfg(target_os = "linux")]
 pub use mount_point::{MountNamespace, MountPoint};
@@ -51,6 +57,8 @@ pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{PlaceholderError, Placeholders};
 pub use python::resolve_interpreter;
+#[cfg(target_os = "linux")]
+pub use read_only::{allow_device, allow_writes, change_own_mounts, harmless_devices, make_read_only};
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod linux {

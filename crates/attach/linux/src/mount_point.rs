@@ -25,6 +25,12 @@ pub trait MountNamespace {
     /// Returns the error of mount(2).
     fn bind(&self, source: &Path, target: &Path) -> io::Result<()>;
 
+    /// Sets and clears attributes of the mounts at and below `path`.
+    ///
+    /// # Errors
+    /// Returns the error of mount_setattr(2).
+    fn change_mounts(&self, path: &Path, set: u64, clear: u64) -> io::Result<()>;
+
     /// Changes the root directory of the programs that start afterwards.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! The output of a program, and the log for debugging.
 
-use crate::exit_description::{exit_reason, has_stack_trace, is_crash};
+use crate::Command;
+use crate::exit_description::{exit_reason, file_name, has_stack_trace, is_crash, reports_missing_module};
 use schism_sim::executor::output_attribution;
 use schism_sim::executor::process_table::ExitReason;
 use schism_sim::host::{Host, SimStateAccess};
@@ -18,7 +19,7 @@ use tokio::sync::{Notify, watch};
 const TAIL_BYTES: usize = 64 << 10;
 /// The time that a process may take from the start of a stack trace to its exit.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(100);
-/// The time in which a starting program may run helpers that fail, such as a test for an optional module.
+/// The time in which a starting program may test for an optional module, with a helper that fails to load it.
 const STARTUP_PERIOD: Duration = Duration::from_secs(1);
 
 /// The value of `SCHISM_PROCESS_LOG`. Any value prints the output of programs, and `syscalls` also their system calls.
@@ -53,6 +54,8 @@ pub(crate) struct Output {
     host: Host,
     /// The name of the program. It changes if a wrapper such as `env` executes another one.
     pub program: RefCell<String>,
+    /// See [`Command::syncing_writes`].
+    pub syncs_writes: bool,
     pub tail: OutputTail,
     /// The start of a line that has not ended yet.
     partial_line: RefCell<Vec<u8>>,
@@ -69,10 +72,11 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub(crate) fn new(host: &Host, program: String) -> Output {
+    pub(crate) fn new(host: &Host, command: &Command) -> Output {
         Output {
             host: host.clone(),
-            program: RefCell::new(program),
+            program: RefCell::new(file_name(&command.program)),
+            syncs_writes: command.syncs_writes,
             tail: OutputTail::default(),
             partial_line: RefCell::default(),
             started_at: host.now(),
@@ -86,8 +90,10 @@ impl Output {
     /// Records the end of a descendant, if it crashed or printed a stack trace first. An exit code alone is not a failure,
     /// because helpers such as `grep` return their results in it. `stack_trace_at` is the time of its last stack trace.
     pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus, stack_trace_at: Option<TrueTime>) {
-        let follows_trace = stack_trace_at
-            .is_some_and(|time| time >= self.started_at + STARTUP_PERIOD && self.host.now() < time + MAX_EXIT_DELAY);
+        let tests_for_module =
+            |time: TrueTime| time < self.started_at + STARTUP_PERIOD && reports_missing_module(&self.tail.to_string());
+        let follows_trace =
+            stack_trace_at.is_some_and(|time| self.host.now() < time + MAX_EXIT_DELAY && !tests_for_module(time));
         let has_error_code = status.code().is_some_and(|code| code != 0);
         if is_crash(status) || (follows_trace && has_error_code) {
             let description = exit_reason(program, status, &self.tail.to_string());

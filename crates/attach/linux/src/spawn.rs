@@ -2,7 +2,6 @@
 
 use crate::child::{ChildEnds, SignalSender};
 use crate::error::{abort_run, cannot};
-use crate::exit_description::file_name;
 use crate::fixed_paths::real_path;
 use crate::python::resolve_interpreter;
 use crate::{Child, Command, ProcessError, linux};
@@ -51,7 +50,7 @@ impl Command {
     /// # Panics
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
-        let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
+        let (mut child, ends) = Child::new(host, self);
         match self.start(host, ends) {
             Ok(sender) => child.send_signal = sender,
             Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),

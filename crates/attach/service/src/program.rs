@@ -94,6 +94,10 @@ pub struct Program {
     #[serde(skip)]
     #[doc(hidden)]
     pub install: Option<String>,
+    /// See [`Command::syncing_writes`].
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub syncs_writes: bool,
 }
 
 /// The signal with which a `stop` fault asks a program to shut down.
@@ -344,6 +348,9 @@ impl Program {
         }
         if let Some(path) = &program.data_dir {
             command = command.data_dir(path);
+        }
+        if self.syncs_writes {
+            command = command.syncing_writes();
         }
         for (name, value) in &program.env {
             command = command.env(name, value);

@@ -3,7 +3,7 @@
 use crate::clients::StoreRequest;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::InvalidUri;
-use hyper::{Method, Request, Response, Uri};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use schism_checks::history::Access;
 use schism_linux::{PlaceholderError, Placeholders};
 use schism_trace::kv::Op;
@@ -43,7 +43,7 @@ pub(crate) struct RequestTemplate {
     /// Headers in addition to those of the protocol. Each replaces the protocol's header of the same name.
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
-    /// The responses that mean success. The default is a status of 200 to 299.
+    /// The responses that mean success. The default is a status of 200 to 299, except 202.
     pub ok: Option<Vec<ResponseCondition>>,
     /// The responses which say that the key has no value. The default is 404.
     pub absent: Option<Vec<ResponseCondition>>,
@@ -194,6 +194,12 @@ pub(crate) enum ResponseMeaning {
 /// it follows a request that has been processed.
 const REDIRECTS: [u16; 4] = [301, 302, 307, 308];
 
+/// Returns `true` if `status` says that a request has taken effect. After 202, it may do so later or never (RFC 9110,
+/// section 15.3.3).
+pub(crate) fn is_completed(status: StatusCode) -> bool {
+    status.is_success() && status != StatusCode::ACCEPTED
+}
+
 /// Adds the placeholders of `request` to those of a node.
 pub(crate) fn with_operation(placeholders: Placeholders, request: StoreRequest<'_>) -> Placeholders {
     let op = match request {
@@ -282,7 +288,7 @@ impl HttpSpec {
 
         first_match(|condition| matches!(condition, ResponseCondition::Body(_)))
             .or_else(|| first_match(|condition| matches!(condition, ResponseCondition::Status(_))))
-            .unwrap_or_else(|| template.default_meaning(request, response.status().as_u16()))
+            .unwrap_or_else(|| template.default_meaning(request, response.status()))
     }
 }
 
@@ -296,16 +302,16 @@ fn failure_meaning(request: StoreRequest<'_>) -> ResponseMeaning {
 
 impl RequestTemplate {
     /// Returns the meaning of a response that meets no listed condition. Each list replaces its default status codes.
-    fn default_meaning(&self, request: StoreRequest<'_>, status: u16) -> ResponseMeaning {
-        if REDIRECTS.contains(&status) {
+    fn default_meaning(&self, request: StoreRequest<'_>, status: StatusCode) -> ResponseMeaning {
+        if REDIRECTS.contains(&status.as_u16()) {
             return ResponseMeaning::Refused;
         }
-        if self.ok.is_none() && (200..300).contains(&status) {
+        if self.ok.is_none() && is_completed(status) {
             return ResponseMeaning::Success;
         }
 
         let is_absent = self.absent.is_none() && status == 404;
-        let is_mismatch = self.mismatch.is_none() && [409, 412].contains(&status);
+        let is_mismatch = self.mismatch.is_none() && [409, 412].contains(&status.as_u16());
         let can_find_nothing =
             request.access() != Access::Update || matches!(request, StoreRequest::KeyValue(Op::Delete { .. }));
         match request {

@@ -1,7 +1,7 @@
 //! Runs the commands of a system file: the set-up of the nodes, and what an operator does during a run.
 
 use crate::clients::{ClientHosts, find_node, http_connection};
-use crate::http_spec::{RequestError, RequestParts};
+use crate::http_spec::{RequestError, RequestParts, is_completed};
 use crate::spec::{CommandSpec, SetupScope, SystemSpec};
 use hyper::header::LOCATION;
 use hyper::{Request, Response, StatusCode, Uri};
@@ -59,6 +59,13 @@ pub enum SetupPhase {
     BeforeStart,
     /// While they run.
     AfterStart,
+}
+
+/// What a program or a request is run for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Setup,
+    Command,
 }
 
 /// A step of the set-up on one node, which must succeed once.
@@ -167,7 +174,7 @@ impl Operator {
     /// Runs a step once and records the result. After a failure, waits until the step may be repeated.
     async fn attempt(&self, task: SetupTask, definitions: &PlaceholderDefinitions) {
         let step = &self.spec.setup[task.step];
-        match self.run(step, task.node, definitions.clone()).await {
+        match self.run(step, Purpose::Setup, task.node, definitions.clone()).await {
             Ok(()) => {
                 self.completed.borrow_mut().insert(task);
             }
@@ -203,31 +210,36 @@ impl Operator {
             ..self.spec.definitions.clone()
         };
         definitions.parameters.extend(peer_parameters(peer, &definitions.hosts));
-        self.run(&self.spec.commands[name], node, definitions).await
+        self.run(&self.spec.commands[name], Purpose::Command, node, definitions)
+            .await
     }
 
     async fn run(
         &self,
         command: &CommandSpec,
+        purpose: Purpose,
         node: HostId,
         definitions: PlaceholderDefinitions,
     ) -> Result<(), CommandError> {
         let timeout = command.timeout_ms.map_or(DEFAULT_TIMEOUT, Duration::from_millis);
         let Some(parts) = command.request() else {
-            let program = self.spec.complete(command.program(), definitions);
+            let mut program = self.spec.complete(command.program(), definitions);
+            // After a step that precedes the servers, the whole disk is synced instead.
+            program.syncs_writes = purpose == Purpose::Setup && !command.before_start;
             let result = self.hosts.run_program(node, &program, timeout).await;
             return result.map_err(CommandError::Program);
         };
 
-        let response = tokio::time::timeout(timeout, self.request(command, parts, node, &definitions)).await;
+        let response = tokio::time::timeout(timeout, self.request(command, purpose, parts, node, &definitions)).await;
         response.unwrap_or(Err(CommandError::Timeout(timeout)))
     }
 
     /// Sends the HTTP request of `command` from `node`, and follows redirects. It succeeds if a response meets one of the
-    /// command's `ok` conditions or, without those, has a 2xx status.
+    /// command's `ok` conditions or, without those, has a status that means success.
     async fn request(
         &self,
         command: &CommandSpec,
+        purpose: Purpose,
         parts: RequestParts<'_>,
         node: HostId,
         definitions: &PlaceholderDefinitions,
@@ -243,7 +255,9 @@ impl Operator {
                 Some(conditions) => conditions
                     .iter()
                     .any(|condition| condition.matches(&response, &placeholders)),
-                None => response.status().is_success(),
+                // A step need only be accepted, because the warm-up then waits until the cluster serves.
+                None if purpose == Purpose::Setup => response.status().is_success(),
+                None => is_completed(response.status()),
             };
             if is_success {
                 return Ok(());

@@ -179,8 +179,9 @@ impl SystemFile {
     async fn set_up(&self, host: &Host, disk: u32, phase: SetupPhase, definitions: &PlaceholderDefinitions) {
         let operator = &self.run_state(host).operator;
         let has_run = operator.set_up(host.id(), disk, phase, Some(definitions)).await;
-        // A step is not repeated, so its files must survive a power loss.
-        if has_run {
+        // A step is not repeated, so its files must survive a power loss. Once the servers run, the disk also has their
+        // unsynced writes, so a later step syncs only its own.
+        if has_run && phase == SetupPhase::BeforeStart {
             host.make_disk_durable();
         }
     }
@@ -342,7 +343,7 @@ impl SystemUnderTest for SystemFile {
     fn untested_features(&self) -> BTreeMap<String, String> {
         self.run
             .get()
-            .map(|run| run.clients.store.untested_features())
+            .map(|run| run.clients.untested_features())
             .unwrap_or_default()
     }
 

@@ -13,7 +13,7 @@ use schism_service::{ClusterLayout, Consistency, NodeSelection, PlaceholderDefin
 use schism_sim::host::operator_commands::ADD_MEMBER;
 use schism_trace::HostId;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ pub(crate) struct CommandSpec {
     method: Option<String>,
     body: String,
     headers: BTreeMap<String, String>,
-    /// The responses that mean success. The default is a status of 200 to 299.
+    /// The responses that mean success. The default is a status of 200 to 299, for a command except 202.
     pub ok: Option<Vec<ResponseCondition>>,
     pub timeout_ms: Option<u64>,
     /// The nodes on which it runs.
@@ -150,7 +150,7 @@ pub struct NatsConfig {
 }
 
 /// The settings of the Redis client.
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RedisConfig {
     /// The server's port.
@@ -158,6 +158,19 @@ pub struct RedisConfig {
     /// The port of the Sentinel on each node, which clients query for the leader. If absent, clients use the node
     /// directly.
     pub sentinel: Option<u16>,
+    /// The operations that the store does not have, and that clients therefore replace.
+    #[serde(default)]
+    pub missing_operations: BTreeSet<OptionalOperation>,
+}
+
+/// An operation that a key-value store need not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OptionalOperation {
+    /// A compare-and-set.
+    Cas,
+    /// A delete.
+    Delete,
 }
 
 /// A client program that reads operations and writes their outcomes as JSON lines.

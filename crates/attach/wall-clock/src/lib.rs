@@ -12,7 +12,7 @@
 //! * `overload`: makes a run inconclusive if that delay can explain its failure.
 //! * `network_namespaces`: the network namespace of a host.
 //! * `packet_router`: forwards packets according to the simulator's links and faults.
-//! * `node_processes`: node processes. `node_mounts` shows them their own `/run`, and their data at a fixed path.
+//! * `node_processes`: node processes. `node_mounts` protects the machine's files, and gives each host its own.
 //! * `unsupported_faults`: faults that have no effect on real processes.
 //! * `error`: the error type.
 

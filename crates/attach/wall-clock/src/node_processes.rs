@@ -1,10 +1,10 @@
 //! Starts node processes in their host's network namespace, and kills, pauses and restarts them for faults.
 
 use super::network_namespaces::NetworkNamespaces;
-use super::node_mounts::{DATA_ROOT, create_run_dir, spawn_with_mounts};
+use super::node_mounts::{DATA_ROOT, create_host_dirs, spawn_with_mounts};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use schism_linux::{describe_exit, error_line};
+use schism_linux::{TEMP_DIR, describe_exit, error_line};
 use schism_service::ExpandedProgram;
 use schism_trace::HostId;
 use std::fs::{self, File};
@@ -55,14 +55,13 @@ pub(crate) struct NodeProcesses {
 }
 
 impl NodeProcesses {
-    /// Creates a node without starting its processes. `software` has the paths that its `/run` must not hide.
+    /// Creates a node without starting its processes. `software` has the paths that its `/tmp` and `/run` must not hide.
     ///
     /// # Errors
     /// Returns an error if the node's files cannot be written.
     pub(crate) fn new(host: HostId, specs: Vec<ExpandedProgram>, software: &[PathBuf]) -> io::Result<NodeProcesses> {
         let data_dir = PathBuf::from(data_dir(host));
-        fs::create_dir_all(&data_dir)?;
-        create_run_dir(&data_dir, software)?;
+        create_host_dirs(&data_dir, software)?;
         for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
             fs::write(data_dir.join(name), text)?;
         }
@@ -183,11 +182,17 @@ fn log_path(dir: &Path, index: usize) -> PathBuf {
 pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
     use std::os::unix::process::CommandExt;
 
+    let fixed_path = spec.data_dir.as_deref().map(Path::new);
+    let visible_dir = fixed_path.unwrap_or(dir);
+
     let mut command = Command::new(&spec.command[0]);
+    // The user's directories are read-only, so these are the same as in the simulator.
+    command.env("HOME", visible_dir).env("TMPDIR", TEMP_DIR);
+    command.current_dir(visible_dir);
     command.args(&spec.command[1..]).envs(&spec.env).process_group(0);
     command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
 
-    spawn_with_mounts(&mut command, dir, spec.data_dir.as_deref().map(Path::new))
+    spawn_with_mounts(&mut command, dir, fixed_path)
 }
 
 /// Returns the text of a file, or an empty string if it cannot be read.

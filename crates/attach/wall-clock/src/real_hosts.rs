@@ -1,7 +1,9 @@
 //! The hosts of store clients in a run on real processes: sockets and adapters in network namespaces.
 
 use crate::network_namespaces::NetworkNamespaces;
+use crate::node_mounts::spawn_with_mounts;
 use crate::node_processes::{data_dir, read_lossy, spawn};
+use schism_linux::TEMP_DIR;
 use schism_scenario::stores::PYTHON_MODULES;
 use schism_service::{ClusterLayout, Program};
 use schism_system_file::clients::adapter::{AdapterPipes, python_path};
@@ -24,7 +26,8 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct RealHosts {
     /// The namespace of each host.
     pub networks: Arc<NetworkNamespaces>,
-    /// The directory for the built-in Python modules and each adapter's standard error.
+    /// The directory for the built-in Python modules and each adapter's standard error. All adapters share its `/tmp`
+    /// and `/run`.
     pub adapter_dir: PathBuf,
     /// The nodes of the run.
     pub layout: ClusterLayout,
@@ -42,10 +45,11 @@ impl ClientHosts for RealHosts {
     /// Starts an adapter in the network namespace of `host`. It is killed with the other processes of the run, when the
     /// supervisor exits.
     fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
-        if !self.adapter_dir.exists() {
-            fs::create_dir(&self.adapter_dir)?;
-            for (name, source) in PYTHON_MODULES {
-                fs::write(self.adapter_dir.join(format!("{name}.py")), source)?;
+        for (name, source) in PYTHON_MODULES {
+            let path = self.adapter_dir.join(format!("{name}.py"));
+            // Another adapter may be reading it.
+            if !path.exists() {
+                fs::write(path, source)?;
             }
         }
 
@@ -53,13 +57,15 @@ impl ClientHosts for RealHosts {
         let mut command = Command::new(&config.command[0]);
         command
             .args(&config.command[1..])
+            .env("TMPDIR", TEMP_DIR)
             .env("PYTHONPATH", python_path(&self.adapter_dir));
         command.current_dir(config.directory.as_ref().unwrap_or(&self.adapter_dir));
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(&log)?);
-        let child = self.networks.run_in_namespace(host, || command.spawn())??;
+        let start = || spawn_with_mounts(&mut command, &self.adapter_dir, None);
+        let child = self.networks.run_in_namespace(host, start)??;
 
         let stdin = child.stdin.expect("stdin is piped");
         let stdout = child.stdout.expect("stdout is piped");

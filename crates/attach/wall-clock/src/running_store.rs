@@ -70,10 +70,7 @@ impl SystemUnderTest for RunningStore {
     }
 
     fn untested_features(&self) -> BTreeMap<String, String> {
-        self.clients
-            .iter()
-            .flat_map(|clients| clients.store.untested_features())
-            .collect()
+        self.clients.iter().flat_map(StoreClients::untested_features).collect()
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {

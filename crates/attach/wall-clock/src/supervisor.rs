@@ -5,7 +5,7 @@
 
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
-use super::node_mounts::DATA_ROOT;
+use super::node_mounts::{DATA_ROOT, create_host_dirs, find_software, protect_machine};
 use super::node_processes::{NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::real_hosts::RealHosts;
@@ -165,12 +165,8 @@ async fn set_up<'a>(
     settings: &RunSettings,
     plan: &'a RunPlan,
 ) -> Result<(RunDriver<'a>, Arc<dyn Cluster>), RealRunError> {
-    mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
-        .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
     let topology = &plan.spec.topology;
     let layout = ClusterLayout::new(settings);
-
-    mount_hosts_file(topology).map_err(|error| RealRunError::Harness(format!("cannot replace /etc/hosts: {error}")))?;
 
     // Every host except `HostId::WORLD` gets a namespace, and the router connects them.
     let (networks, devices) = NetworkNamespaces::new(topology).map_err(RealRunError::Network)?;
@@ -179,8 +175,19 @@ async fn set_up<'a>(
     let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency).map_err(RealRunError::Network)?;
     spawn_router_thread(router.clone());
 
-    // The clients, the operator and the monitor all reach the store through those namespaces.
+    // The router has opened its devices, and no program of the system file has started yet.
+    protect_machine().map_err(|error| {
+        RealRunError::Harness(format!(
+            "cannot make the machine's files read-only, which needs Linux 5.12: {error}"
+        ))
+    })?;
+    mount_hosts_file(topology).map_err(|error| RealRunError::Harness(format!("cannot replace /etc/hosts: {error}")))?;
+    let software = find_software(&needed_paths(spec));
+
+    // The clients, the operator and the monitor all reach the store through the namespaces of the hosts.
     let adapter_dir = Path::new(DATA_ROOT).join("adapters");
+    create_host_dirs(&adapter_dir, &software)
+        .map_err(|error| RealRunError::Harness(format!("cannot create the directories of the clients: {error}")))?;
     let hosts = Rc::new(RealHosts {
         networks: networks.clone(),
         adapter_dir,
@@ -197,7 +204,7 @@ async fn set_up<'a>(
     };
     let cluster = run_target_for_service(&spec.name, store, settings).cluster;
 
-    let nodes = create_nodes(spec, &layout, plan)?;
+    let nodes = create_nodes(spec, &layout, plan, &software)?;
     let driver = RunDriver {
         spec: &plan.spec,
         sim_state,
@@ -225,15 +232,22 @@ fn spawn_router_thread(router: Arc<PacketRouter>) {
     });
 }
 
-/// Prepares each node without starting its processes.
-fn create_nodes(spec: &SystemSpec, layout: &ClusterLayout, plan: &RunPlan) -> Result<Vec<NodeProcesses>, RealRunError> {
+/// Returns the directories in `PATH` and the system file, which every host must see.
+fn needed_paths(spec: &SystemSpec) -> Vec<PathBuf> {
     let search_path = std::env::var_os("PATH").unwrap_or_default();
-    let mut software: Vec<PathBuf> = std::env::split_paths(&search_path).collect();
-    software.extend(spec.path.clone());
+    std::env::split_paths(&search_path).chain(spec.path.clone()).collect()
+}
 
+/// Prepares each node without starting its processes.
+fn create_nodes(
+    spec: &SystemSpec,
+    layout: &ClusterLayout,
+    plan: &RunPlan,
+    software: &[PathBuf],
+) -> Result<Vec<NodeProcesses>, RealRunError> {
     let mut nodes = Vec::new();
     for node in plan.spec.topology.node_ids() {
-        let processes = NodeProcesses::new(node, expand_programs(spec, layout, node), &software)
+        let processes = NodeProcesses::new(node, expand_programs(spec, layout, node), software)
             .map_err(|error| RealRunError::Node(format!("cannot create the directories of {node}: {error}")))?;
         nodes.push(processes);
     }
@@ -262,6 +276,8 @@ fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
         .args(["--signal=KILL", "10"])
         .args(command)
         .current_dir(DATA_ROOT)
+        .env("HOME", DATA_ROOT)
+        .env("TMPDIR", DATA_ROOT)
         .output();
     let stdout = output.map(|output| output.stdout).unwrap_or_default();
     let stdout = String::from_utf8_lossy(&stdout);

@@ -74,12 +74,9 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
 }
 
 #[test]
-fn installation_is_durable_only_after_a_warm_up() {
+fn warm_up_makes_nothing_durable() {
     let dir = write_store(r#"{ fault = "power_loss", target = "n1", at_ms = 1400, for_ms = 200 }"#);
     let run = "run listed.toml --system store.toml --set bug=unsynced-installation --log";
-    assert_prints(&dir, run, exit::OK, "pass");
-
-    edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
     let log = assert_prints(&dir, run, exit::VIOLATION, "the installation is intact");
     assert!(
         log.contains("1.400 s n1 power loss: `id` lost bytes 0..2 (length 0 instead of 2)"),

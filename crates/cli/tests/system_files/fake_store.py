@@ -21,8 +21,8 @@ operations = itertools.count(1)
 
 def run_server(bug):
     data, lock = {}, threading.Lock()
-    here = pathlib.Path(__file__).parent
-    if bug == "cannot-start" or bug == "cannot-restart" and (here / "serving").exists():
+    serving = pathlib.Path("serving")
+    if bug == "cannot-start" or bug == "cannot-restart" and serving.exists():
         sys.exit("the log is corrupt")
 
     def execute(f, key, expected, value):
@@ -32,8 +32,8 @@ def run_server(bug):
             is_write = f in ("put", "delete") or f == "cas" and found == expected
             if is_write and not (bug == "loses-writes" and number > WARM_UP_OPERATIONS and number % 3 == 0):
                 data[key] = value
-        if number > WARM_UP_OPERATIONS and os.access(here, os.W_OK):  # It is read-only in a simulation.
-            (here / "serving").touch()
+        if number > WARM_UP_OPERATIONS and bug in ("cannot-restart", "stops-responding"):
+            serving.touch()
         if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)
         if bug == "stops-responding" and number > WARM_UP_OPERATIONS:

@@ -87,6 +87,15 @@ fn only_a_listed_status_is_definite() {
 }
 
 #[test]
+fn accepted_write_has_an_unknown_outcome_unless_its_status_is_listed() {
+    let dir = write_store();
+    assert_run(&dir, "--set bug=accepts-and-drops", exit::OK, "pass");
+
+    edit(&dir, SYSTEM, "put = {", "put = { ok = [200, 202],");
+    assert_run(&dir, "--set bug=accepts-and-drops", exit::VIOLATION, "linearizability");
+}
+
+#[test]
 fn late_refusal_is_not_hidden_by_a_retry() {
     let dir = write_store();
     let bug = "--set bug=late-error-after-put";

@@ -30,6 +30,8 @@ class Handler(BaseHTTPRequestHandler):
             status = 307
         elif operation == "get":
             body = {"item": {"value": "garbage" if bug == "garbage" and is_affected else data.get(key)}}
+        elif bug == "accepts-and-drops" and is_affected:
+            status = 202
         elif operation == "cas" and data.get(key) != request["expected"] and bug != "blind-cas":
             status = 412
         else:

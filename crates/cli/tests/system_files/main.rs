@@ -3,6 +3,7 @@
 
 mod adapter;
 mod debugging;
+mod durability;
 #[path = "../cli/exit.rs"]
 mod exit;
 mod fake_store;
@@ -10,8 +11,10 @@ mod hosts;
 mod http;
 mod minimal_store;
 mod operator;
+mod process_failures;
 mod replays;
 mod search;
+mod sentinel;
 mod unsupported_calls;
 mod verdicts;
 mod wall_clock;

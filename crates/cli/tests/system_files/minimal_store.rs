@@ -9,7 +9,7 @@ const SYSTEM: &str = r#"version = 1
 data_dir = "/var/lib/schism-test/store/"
 single_node = true
 parameters = { reaction = "error", bug = "none" }
-protocol = { kind = "redis", port = 6379 }
+protocol = { kind = "redis", port = 6379, missing_operations = ["cas", "delete"] }
 process = [{ command = ["python3", "-S", "store.py", "{reaction}", "{bug}"], env = { DATA = "{data}" } }]
 "#;
 
@@ -22,9 +22,9 @@ workload = { operations = 90, start_ms = 100, keys = 6, delete = 1, cas = 1 }
 faults = [{ fault = "power_loss", target = "n1", at_ms = 1500, for_ms = 200 }]
 "#;
 
-const RUN: &str = "run outage.toml --system system.toml";
+pub(super) const RUN: &str = "run outage.toml --system system.toml";
 
-fn project() -> TempDir {
+pub(super) fn project() -> TempDir {
     write_files(&[
         ("system.toml", SYSTEM),
         ("outage.toml", SCENARIO),
@@ -32,33 +32,39 @@ fn project() -> TempDir {
     ])
 }
 
-#[test]
-fn any_reaction_to_other_commands_passes_and_is_reported() {
+/// Returns a project whose system file does not say that the store lacks any operation.
+fn project_without_declaration() -> TempDir {
     let dir = project();
+    edit(&dir, "system.toml", r#""cas", "delete""#, "");
+    dir
+}
+
+#[test]
+fn operation_that_the_store_turns_out_to_lack_prevents_a_pass() {
+    let dir = project_without_declaration();
     for reaction in [
         "error", "loading", "nil", "ok", "number", "list", "text", "silence", "close",
     ] {
-        let output = assert_prints(
-            &dir,
-            &format!("{RUN}:reaction={reaction}"),
-            exit::OK,
-            "not tested roles:",
-        );
-        assert!(output.contains("cas: clients sent SET instead"), "{output}");
-        assert!(output.contains("delete: clients sent GET instead"), "{output}");
+        let run = format!("{RUN}:reaction={reaction}");
+        let output = assert_prints(&dir, &run, exit::INCONCLUSIVE, "`missing_operations`");
+        assert!(output.contains("clients sent SET instead"), "{output}");
+        assert!(output.contains("clients sent GET instead"), "{output}");
     }
-    assert_prints(
-        &dir,
-        "sweep outage.toml --system system.toml --seeds 2",
-        exit::OK,
-        "not tested cas:",
-    );
+}
+
+#[test]
+fn store_may_lack_an_operation_that_is_declared_as_missing_or_not_used() {
+    assert_prints(&project(), RUN, exit::OK, "pass");
+
+    let dir = project_without_declaration();
+    edit(&dir, "outage.toml", "delete = 1, cas = 1", "cas = 0");
+    assert_prints(&dir, RUN, exit::OK, "pass");
 }
 
 #[test]
 fn delete_without_an_effect_is_not_taken_for_a_missing_command() {
     assert_prints(
-        &project(),
+        &project_without_declaration(),
         &format!("{RUN}:bug=no-delete"),
         exit::VIOLATION,
         "linearizability",
@@ -104,12 +110,7 @@ fn unusable_data_path_is_rejected_with_its_line() {
 fn store_runs_on_the_wall_clock() {
     let dir = project();
     edit(&dir, "outage.toml", "power_loss", "crash");
-    assert_prints(
-        &dir,
-        "real outage.toml --system system.toml",
-        exit::OK,
-        "not tested cas:",
-    );
+    assert_prints(&dir, "real outage.toml --system system.toml", exit::OK, "pass");
 }
 
 #[test]

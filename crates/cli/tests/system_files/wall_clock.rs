@@ -102,26 +102,39 @@ fn partition_exposes_local_reads() {
 
 #[test]
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
-fn each_node_has_its_own_run_directory() {
-    const LOCK: &str = "/run/lock/schism-test";
+fn programs_write_only_to_the_directories_of_their_node() {
+    const PATHS: &str = "/run/lock/schism-test /tmp/schism-test ~/schism-test";
     let dir = scenario_dir();
     let (without_faults, _) = PARTITION.split_once("[[faults]]").unwrap();
     std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
 
-    // Each node creates the same directory, and a step of the set-up then finds it.
+    // Each node creates the same directories, and a step of the set-up then finds them.
     let setup = format!(
         r#"
         [[setup]]
-        command = ["mkdir", "{LOCK}"]
+        command = ["sh", "-c", "rm {{dir}}/calm.toml; touch {{dir}}/new; mkdir {PATHS} > /dev/null"]
         before_start = true
         [[setup]]
-        command = ["rmdir", "{LOCK}"]
+        command = ["sh", "-c", "rmdir {PATHS}"]
         "#
     );
     let system = dir.path().join("system.toml");
     std::fs::write(&system, std::fs::read_to_string(&system).unwrap() + &setup).unwrap();
 
     assert_prints(&dir, "real calm.toml --system system.toml", exit::OK, "pass");
+    assert!(dir.path().join("calm.toml").exists());
+    assert!(!dir.path().join("new").exists());
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn adapter_cannot_change_the_files_of_the_project() {
+    let system = r#"
+        version = 1
+        process = [{ command = ["true"] }]
+        protocol = { kind = "adapter", command = ["rm", "partition.toml"] }
+    "#;
+    assert_refused("mine.toml", system, exit::HARNESS, "Read-only file system");
 }
 
 /// The history is checked in another process than that of the clients.

@@ -2,11 +2,11 @@
 //!
 //! If in doubt, a file is not part of the system, because only a change of the system can count as a fix.
 
-use super::installed_software::contains_code;
 use super::machine::Machine;
 use super::process::Process;
 use crate::exit_description::file_name;
 use crate::fixed_paths::{PROJECT_TREE, real_path};
+use crate::installed_software::contains_code;
 use schism_sim::host::SimStateAccess;
 use std::path::{Path, PathBuf};
 

@@ -9,7 +9,6 @@
 //! * `image`: redirects the clocks and entropy that a new program can read without a system call. `cpuid_patch`
 //!   helps on processors that cannot trap `cpuid`.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
-//!   `installed_software` recognizes what a sandbox needs from the machine's `/tmp`.
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces`,
 //!   `proc_files` and `socket_table` describe the host and its processes.
 //! * `assertion_file`: the output of the Antithesis SDKs. `input_files` records the files that programs read.
@@ -18,7 +17,7 @@
 //! * `spin`: finds the cycle of a thread that spins.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `thread_status` reads `/proc`. `watchdog` interrupts threads that do not stop.
-//! * `raw`: all unsafe code.
+//! * `raw`: the unsafe code.
 
 mod assertion_file;
 mod clock;
@@ -35,7 +34,6 @@ mod incoming;
 mod injector;
 mod inotify;
 mod input_files;
-mod installed_software;
 mod interfaces;
 mod machine;
 mod proc_files;

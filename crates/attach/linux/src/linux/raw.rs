@@ -1,4 +1,4 @@
-//! The unsafe code of this crate.
+//! The unsafe code that traces programs.
 
 use memmap2::Mmap;
 use nix::errno::Errno;

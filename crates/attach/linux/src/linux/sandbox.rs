@@ -18,6 +18,7 @@ use crate::command::ResolvedCommand;
 use crate::error::cannot;
 use crate::fixed_paths::{FIXED_ROOT, FixedPaths};
 use crate::mount_point::MountNamespace;
+use crate::read_only::{allow_device, harmless_devices, make_read_only};
 use crate::{DATA_DIR, PROJECT_DIR, ProcessError};
 use nix::libc::{self, c_ulong};
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
@@ -42,8 +43,6 @@ pub(super) const WRITABLE_ROOT: &str = "/dev/shm";
 /// The memory for the arguments of injected calls, in bytes. It exceeds the kernel's limit on a command line.
 const SCRATCH_BYTES: i64 = 64 << 20;
 
-/// The devices of the machine that programs may open. None of them holds data or reaches outside the sandbox.
-const DEVICES: [&str; 6] = ["full", "fuse", "null", "random", "urandom", "zero"];
 /// The symbolic links in `/dev`, with their targets.
 const DEVICE_LINKS: [(&str, &str); 4] = [
     ("fd", "/proc/self/fd"),
@@ -141,8 +140,7 @@ impl Sandbox {
         self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "")
             .map_err(cannot("mount in a user namespace"))?;
         // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
-        self.change_mounts("/", libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0)
-            .map_err(cannot("make files read-only"))?;
+        make_read_only(self, Path::new("/")).map_err(cannot("make files read-only"))?;
         self.mount_own_file_systems(host_name, hosts)
             .map_err(cannot("mount the file systems of a host"))
     }
@@ -181,30 +179,17 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Sets and clears attributes of the mounts at and below `path`. See mount_setattr(2).
-    fn change_mounts(&self, path: &str, set: u64, clear: u64) -> io::Result<()> {
-        let attributes = [set, clear, 0, 0];
-        let args = [
-            Int(libc::AT_FDCWD.into()),
-            Str(path),
-            Int(libc::AT_RECURSIVE.into()),
-            Bytes(bytemuck::cast_slice(&attributes)),
-            Int(size_of_val(&attributes) as i64),
-        ];
-        self.init.run(Sysno::mount_setattr, &args).map(drop)
-    }
-
-    /// Replaces `/dev` with one that has only [`DEVICES`]. A read-only mount does not prevent writes to a device.
+    /// Replaces `/dev` with one that has only the [`harmless_devices`].
     fn mount_dev(&self) -> io::Result<()> {
         // Relative paths still lead to the machine's devices after the mount.
         self.init.run(Sysno::chdir, &[Str("/dev")])?;
         self.mount("tmpfs", "/dev", 0, "size=64k,mode=755")?;
 
-        for name in DEVICES.into_iter().filter(|name| Path::new("/dev").join(name).exists()) {
-            let path = format!("/dev/{name}");
-            self.create_file(&path, &[]).map_err(io::Error::other)?;
-            self.mount(name, &path, libc::MS_BIND, "")?;
-            self.change_mounts(&path, 0, libc::MOUNT_ATTR_NODEV)?;
+        for device in harmless_devices() {
+            self.create_file(&device.to_string_lossy(), &[])
+                .map_err(io::Error::other)?;
+            let original = device.strip_prefix("/dev").map_err(io::Error::other)?;
+            allow_device(self, original, &device)?;
         }
 
         for (name, target) in DEVICE_LINKS {
@@ -213,7 +198,7 @@ impl Sandbox {
         fs::create_dir(self.outside_path(WRITABLE_ROOT))?;
         fs::create_dir(self.outside_path(FIXED_ROOT))?;
 
-        self.change_mounts("/dev", libc::MOUNT_ATTR_RDONLY, 0)
+        self.change_mounts(Path::new("/dev"), libc::MOUNT_ATTR_RDONLY, 0)
     }
 
     /// Replaces `/sys` with one that lists only the CPUs.

@@ -239,9 +239,9 @@ pub trait StoreClient {
         true
     }
 
-    /// Returns the features that the store turned out to lack, each with the reason.
-    fn untested_features(&self) -> BTreeMap<String, String> {
-        BTreeMap::new()
+    /// Explains why the store lacks this kind of operation, if it does although the user has not declared that.
+    fn describe_undeclared_lack(&self, _op: Op) -> Option<String> {
+        None
     }
 
     /// Queries the status of a node, connecting from that node's own host.
@@ -327,6 +327,8 @@ pub struct StoreClients {
     /// The workload that decodes the results of calls, unless this is a key-value store.
     workload: Option<Box<dyn JsonWorkload>>,
     serving_nodes: Vec<HostId>,
+    /// An operation of each kind that clients have replaced, by the name of the kind.
+    replaced: RefCell<BTreeMap<&'static str, Op>>,
     /// The last request and response of each operation of the warm-up.
     pub warm_up_exchanges: RefCell<Vec<(RequestId, String)>>,
 }
@@ -342,8 +344,7 @@ impl StoreClients {
             ClientProtocol::Etcd(etcd) => Rc::new(etcd::EtcdClient::new(hosts.clone(), etcd.port, etcd.local_reads)),
             ClientProtocol::Redis(redis) => Rc::new(redis_client::RedisClient::new(
                 hosts.clone(),
-                redis.port,
-                redis.sentinel,
+                redis.clone(),
                 spec.model.map(|model| model.name),
                 serving_nodes.len(),
             )),
@@ -360,6 +361,7 @@ impl StoreClients {
             locks,
             workload: spec.json_workload(),
             serving_nodes,
+            replaced: RefCell::default(),
             warm_up_exchanges: RefCell::default(),
         }
     }
@@ -370,11 +372,23 @@ impl StoreClients {
             return op;
         }
 
+        self.replaced.borrow_mut().insert(op.kind(), op);
         let key = op.key();
         match op.written_value() {
             Some(value) => Op::Put { key, value },
             None => Op::Get { key },
         }
+    }
+
+    /// Returns the operations that the scenario has asked for and that the store turned out to lack, each with the reason.
+    pub fn untested_features(&self) -> BTreeMap<String, String> {
+        let mut untested = BTreeMap::new();
+        for (kind, op) in self.replaced.borrow().iter() {
+            if let Some(reason) = self.store.describe_undeclared_lack(*op) {
+                untested.insert((*kind).to_owned(), reason);
+            }
+        }
+        untested
     }
 
     /// Implements [`Service::call`](schism_service::Service::call).

@@ -1,7 +1,7 @@
 //! A client for Redis: a single server, Sentinel or Cluster.
 //!
-//! With Sentinel, each command goes to the leader that the sentinel on the chosen node names at that time. A client that
-//! kept its leader until the connection fails would never use a second one.
+//! With Sentinel, each command goes to the leader that the sentinel on the chosen node names at that time, if that node
+//! confirms its role. A client that kept its leader until the connection fails would never use a second one.
 //! In a cluster, it follows the redirections `MOVED` and `ASK`, and keeps no map of the slots.
 //!
 //! A key-value store needs only `GET` and `SET`. `optional_writes` and `optional_queries` find out what else it has.
@@ -14,6 +14,7 @@ use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreOutcome, StoreRequest,
     StoreResponse, invalid_value, leader_or_follower, malformed_response, parse_written_value,
 };
+use crate::spec::RedisConfig;
 pub(crate) use model_commands::has_commands;
 use optional_queries::{OptionalQueries, Query};
 use optional_writes::OptionalWrites;
@@ -49,8 +50,7 @@ return {0, found}";
 /// The Redis connections of all clients.
 pub(crate) struct RedisClient {
     hosts: Rc<dyn ClientHosts>,
-    port: u16,
-    sentinel_port: Option<u16>,
+    config: RedisConfig,
     /// The name of the model, unless it is the key-value store.
     model: Option<&'static str>,
     nodes: usize,
@@ -149,22 +149,20 @@ impl RedisClient {
     /// Creates a client without any connections.
     pub(crate) fn new(
         hosts: Rc<dyn ClientHosts>,
-        port: u16,
-        sentinel_port: Option<u16>,
+        config: RedisConfig,
         model: Option<&'static str>,
         nodes: usize,
     ) -> RedisClient {
         RedisClient {
+            optional_writes: Rc::new(OptionalWrites::new(&config)),
             hosts,
-            port,
-            sentinel_port,
+            config,
             model,
             nodes,
             connections: RefCell::default(),
             is_cluster: Cell::new(None),
             shards: RefCell::default(),
             optional_queries: OptionalQueries::default(),
-            optional_writes: Rc::default(),
         }
     }
 
@@ -200,7 +198,7 @@ impl RedisClient {
 
     /// Returns the leader that the sentinel on the chosen node names. Without Sentinel, returns that node itself.
     async fn find_leader(&self, invocation: &StoreInvocation<'_>) -> RedisResult<HostId> {
-        let Some(port) = self.sentinel_port else {
+        let Some(port) = self.config.sentinel else {
             return Ok(invocation.node);
         };
 
@@ -214,7 +212,17 @@ impl RedisClient {
 
         let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
         let address = address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?;
-        Ok(host_at_address(address))
+        let leader = host_at_address(address);
+
+        // The sentinel may be out of date, and a replica would serve a stale read. This is step 3 of the Sentinel client
+        // specification.
+        let route = Route::for_client(invocation, leader, self.config.port);
+        let role: redis::Value = self.query(route, &cmd("ROLE")).await?;
+        if !ReplicationState::parse(&role).is_some_and(|state| state.is_primary) {
+            let problem = "the node that the sentinel names did not reply to ROLE that it is the primary";
+            return Err((ErrorKind::UnexpectedReturnType, problem).into());
+        }
+        Ok(leader)
     }
 
     async fn execute(&self, invocation: &StoreInvocation<'_>) -> Result<StoreResponse, StoreError> {
@@ -247,7 +255,7 @@ impl RedisClient {
         Destination { node, is_asked }: Destination,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
         let unsent = |error| invocation.fail(StoreError::Refused, error);
-        let route = Route::for_client(invocation, node, self.port);
+        let route = Route::for_client(invocation, node, self.config.port);
         let mut connection = self.take_connection(route).await.map_err(unsent)?;
 
         // After an `ASK` redirection, Redis Cluster accepts the command only if `ASKING` precedes it.
@@ -278,7 +286,7 @@ impl RedisClient {
             ..NodeStatus::READY
         };
 
-        if let Some(port) = self.sentinel_port {
+        if let Some(port) = self.config.sentinel {
             self.add_sentinel_status(node, port, status).await
         } else if let Some(replication) = replication
             && self.detect_cluster_mode(node).await?
@@ -368,13 +376,8 @@ impl StoreClient for RedisClient {
         self.optional_writes.supports(op)
     }
 
-    fn untested_features(&self) -> BTreeMap<String, String> {
-        let mut features = self.optional_writes.describe_missing();
-        if !self.optional_queries.was_answered(Query::Role) {
-            let reason = "no node gave its role in reply to ROLE, so the leader was inferred from the writes";
-            features.insert("roles".to_owned(), reason.to_owned());
-        }
-        features
+    fn describe_undeclared_lack(&self, op: Op) -> Option<String> {
+        self.optional_writes.describe_undeclared_lack(op)
     }
 
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {

@@ -42,6 +42,11 @@ impl Parser<'_, '_> {
             return error(problem, "remove `model` or `lock_session_ms`");
         }
 
+        if matches!(&spec.protocol, ClientProtocol::Redis(redis) if !redis.missing_operations.is_empty()) {
+            let problem = format!("a {name} has no optional operations");
+            return error(problem, "remove `model` or `missing_operations`");
+        }
+
         let client = match spec.protocol {
             ClientProtocol::Etcd(_) => "etcd",
             ClientProtocol::Nats(_) => "NATS",

@@ -4,6 +4,7 @@ use super::{assert_fails, command, process_tree, stderr_text};
 use crate::exit;
 use crate::fake_store::write_store;
 use serde_json::Value;
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -114,9 +115,12 @@ fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
     let undisturbed = parse_outcome(&run("stops-responding", "", &with_short_deadline()));
     assert_eq!(undisturbed["violations"][0]["check"], "liveness", "{undisturbed}");
 
-    let (mut command, dir) = prepare("stops-responding", "", &with_short_deadline());
+    let (mut command, _dir) = prepare("stops-responding", "", &with_short_deadline());
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    while !dir.path().join("store/serving").exists() && child.try_wait().unwrap().is_none() {
+    // The store creates this file in its data directory, which only its own processes have mounted.
+    let is_serving = |id: u32| Path::new(&format!("/proc/{id}/cwd/serving")).exists();
+    while !process_tree(child.id()).iter().any(|process| is_serving(process.id)) && child.try_wait().unwrap().is_none()
+    {
         std::thread::sleep(Duration::from_millis(10));
     }
 

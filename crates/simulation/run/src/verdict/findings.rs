@@ -50,7 +50,7 @@ impl fmt::Display for ProcessPanic {
         };
 
         // A program's message consists of its output, which must come last.
-        if *origin == PanicOrigin::Program {
+        if matches!(origin, PanicOrigin::Program | PanicOrigin::CrashedProgram) {
             return write!(f, "{other_panics}: {message}");
         }
 

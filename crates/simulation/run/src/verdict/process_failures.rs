@@ -23,7 +23,8 @@ const FAIL_STOP_WINDOW: Duration = Duration::from_millis(100);
 pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
     let is_fail_stop = |panic: &NodePanic| {
         let from = panic.time - FAIL_STOP_WINDOW;
-        follows_disk_error(output, panic.host, from, panic.time)
+        let is_deliberate = panic.origin != PanicOrigin::CrashedProgram;
+        is_deliberate && follows_disk_error(output, panic.host, from, panic.time)
     };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first = *panics.first()?;

@@ -41,6 +41,8 @@ pub enum PanicOrigin {
     Source(String),
     /// An external program. The message may end with its output.
     Program,
+    /// Like `Program`, but it has crashed without deciding to stop, as on an invalid memory access.
+    CrashedProgram,
     /// The origin was not recorded.
     #[default]
     Unknown,

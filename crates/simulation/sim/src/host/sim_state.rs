@@ -217,6 +217,11 @@ impl SimState {
         self.processes.report_panic(host, message, PanicOrigin::Program);
     }
 
+    /// Like [`SimState::report_program_panic`], for a crash that cannot be a program's way to stop.
+    pub fn report_program_crash(&self, host: HostId, message: String) {
+        self.processes.report_panic(host, message, PanicOrigin::CrashedProgram);
+    }
+
     /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
     pub fn abort(&self, cause: AbortCause, reason: String) {
         self.context.abort(cause, reason);

@@ -68,10 +68,6 @@ impl RunController {
 
         let recorder = self.sim_state.recorder();
         if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
-            // A real installation is old enough for the kernel to have written it back.
-            for host in &self.injector.hosts {
-                host.make_disk_durable();
-            }
             recorder.end_warm_up();
         }
 

@@ -89,6 +89,19 @@ impl MountNamespace for Sandbox {
         self.init.run(Sysno::mount, &args).map(drop)
     }
 
+    fn change_mounts(&self, path: &Path, set: u64, clear: u64) -> io::Result<()> {
+        let path = null_terminated(path);
+        let attributes = [set, clear, 0, 0];
+        let args = [
+            Int(libc::AT_FDCWD.into()),
+            Bytes(&path),
+            Int(libc::AT_RECURSIVE.into()),
+            Bytes(bytemuck::cast_slice(&attributes)),
+            Int(size_of_val(&attributes) as i64),
+        ];
+        self.init.run(Sysno::mount_setattr, &args).map(drop)
+    }
+
     fn change_root(&self, path: &Path) -> io::Result<()> {
         self.init.run(Sysno::chroot, &[Bytes(&null_terminated(path))]).map(drop)
     }

@@ -7,7 +7,7 @@
 use super::Sandbox;
 use crate::command::{RUN_DIR, TEMP_DIR};
 use crate::fixed_paths::FIXED_ROOT;
-use crate::linux::installed_software::{contains_code, interpreter};
+use crate::installed_software::{contains_code, interpreter};
 use crate::mount_point::MountNamespace;
 use std::borrow::Cow;
 use std::cell::RefCell;

@@ -74,12 +74,12 @@ fn is_random_device(file: &Metadata) -> bool {
 impl Thread {
     /// Handles the calls that open a file. The kernel does so alone only if the file needs no simulation or tracking.
     pub(super) fn open(&self, call: Call) -> SyscallResult {
-        let (dir_fd, path, flags) = match_call!(call, {
-            open(path: Ptr, flags: i32) => (libc::AT_FDCWD, path, flags),
-            openat(dir_fd: Fd, path: Ptr, flags: i32) => (dir_fd, path, flags),
-            creat(path: Ptr) => (libc::AT_FDCWD, path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC),
+        let (dir_fd, path_address, flags, mode) = match_call!(call, {
+            open(path: Ptr, flags: i32, mode: u64) => (libc::AT_FDCWD, path, flags, mode),
+            openat(dir_fd: Fd, path: Ptr, flags: i32, mode: u64) => (dir_fd, path, flags, mode),
+            creat(path: Ptr, mode: u64) => (libc::AT_FDCWD, path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC, mode),
         });
-        let path = self.tracee.read_path(path)?;
+        let path = self.tracee.read_path(path_address)?;
         let absolute = self.absolute_path(dir_fd, &path);
 
         let in_proc = absolute.as_ref().and_then(|path| path.strip_prefix("/proc").ok());
@@ -110,7 +110,13 @@ impl Thread {
             return self.open_random_device(call);
         }
         if flags & libc::O_ACCMODE != libc::O_RDONLY {
-            return self.open_writable(call, flags);
+            let is_data = absolute.is_some_and(|path| self.machine.sandbox.is_in_data_dir(&path));
+            if is_data && self.process.output.syncs_writes {
+                let flags = flags | libc::O_DSYNC;
+                let fd = self.execute(Sysno::openat, &[dir_fd as u64, path_address, flags as u64, mode])?;
+                return self.track_writable(fd as Fd, flags);
+            }
+            return self.track_writable(self.execute_call(call)? as Fd, flags);
         }
 
         match absolute {
@@ -140,8 +146,8 @@ impl Thread {
         Ok(Outcome::Return(fd as u64))
     }
 
-    fn open_writable(&self, call: Call, flags: i32) -> SyscallResult {
-        let fd = self.execute_call(call)? as Fd;
+    /// Ends a call that has opened `fd` for writing.
+    fn track_writable(&self, fd: Fd, flags: i32) -> SyscallResult {
         let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
         self.process
             .set_descriptor(fd, Some(Descriptor::Writable { inode, flags }));

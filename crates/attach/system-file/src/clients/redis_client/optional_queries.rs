@@ -41,16 +41,6 @@ enum QueryState {
 #[derive(Default)]
 pub(super) struct OptionalQueries(RefCell<BTreeMap<(HostId, Query), QueryState>>);
 
-impl OptionalQueries {
-    /// Returns `true` if any node has given a valid reply to `query`.
-    pub(super) fn was_answered(&self, query: Query) -> bool {
-        let states = self.0.borrow();
-        states
-            .iter()
-            .any(|((_, known), state)| *known == query && *state == QueryState::Answered)
-    }
-}
-
 impl RedisClient {
     /// Sends `query` from `node` to itself, and parses the reply. Returns `None` if the server seems to lack the command,
     /// and an error if it is unreachable or has failed a query that it has answered before.
@@ -60,7 +50,7 @@ impl RedisClient {
         query: Query,
         parse: fn(&Value) -> Option<T>,
     ) -> RedisResult<Option<T>> {
-        let route = Route::for_monitor(node, self.port);
+        let route = Route::for_monitor(node, self.config.port);
         let states = &self.optional_queries.0;
         let state = states.borrow().get(&(node, query)).copied();
         let timeouts = match state {

@@ -1,13 +1,15 @@
-//! Finds out whether a store has `DEL` and `EVAL`, by trying them before the first write.
+//! Finds out whether a store has `DEL` and `EVAL`, by trying them before the first write. A command that the system
+//! file declares as missing is never sent.
 //!
 //! The wording of an error says nothing reliable. A command therefore counts as missing if it fails twice, the second time
 //! between two successful `SET`s.
 
 use super::{RedisClient, TRIAL_KEY};
 use crate::clients::{StoreError, StoreInvocation, StoreOutcome, StoreRequest};
+use crate::spec::{OptionalOperation, RedisConfig};
 use schism_trace::kv::{Op, Response};
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
@@ -39,50 +41,63 @@ enum CommandFailure {
 
 type Support = Result<(), CommandFailure>;
 
-struct TrialResult {
-    delete: Support,
-    cas: Support,
-}
+/// The result for each operation that was tried.
+type TrialResult = BTreeMap<OptionalOperation, Support>;
 
 /// What the clients of a run know about `DEL` and `EVAL`.
-#[derive(Default)]
 pub(super) struct OptionalWrites {
+    declared_missing: BTreeSet<OptionalOperation>,
     result: OnceCell<TrialResult>,
     /// Held during a trial.
     trial_lock: Arc<Mutex<()>>,
 }
 
+/// Returns the kind of `op`, unless every store has it.
+fn optional_kind(op: Op) -> Option<OptionalOperation> {
+    match op {
+        Op::Get { .. } | Op::Put { .. } => None,
+        Op::Delete { .. } => Some(OptionalOperation::Delete),
+        Op::Cas { .. } => Some(OptionalOperation::Cas),
+    }
+}
+
 impl OptionalWrites {
-    /// Returns `true` if the store is known to have the command for `op`.
-    pub(super) fn supports(&self, op: Op) -> bool {
-        match op {
-            Op::Get { .. } | Op::Put { .. } => true,
-            Op::Delete { .. } => self.result.get().is_some_and(|result| result.delete.is_ok()),
-            Op::Cas { .. } => self.result.get().is_some_and(|result| result.cas.is_ok()),
+    pub(super) fn new(config: &RedisConfig) -> OptionalWrites {
+        OptionalWrites {
+            declared_missing: config.missing_operations.clone(),
+            result: OnceCell::new(),
+            trial_lock: Arc::default(),
         }
     }
 
-    /// Returns the operations that clients have replaced, each with the reason.
-    pub(super) fn describe_missing(&self) -> BTreeMap<String, String> {
-        let Some(result) = self.result.get() else {
-            let reason = format!("its command could not be tried, because no SET of {TRIAL_KEY} succeeded");
-            return ["cas", "delete"].map(|name| (name.to_owned(), reason.clone())).into();
+    fn support(&self, kind: OptionalOperation) -> Option<&Support> {
+        self.result.get()?.get(&kind)
+    }
+
+    /// Returns `true` if the store is known to have the command for `op`.
+    pub(super) fn supports(&self, op: Op) -> bool {
+        optional_kind(op).is_none_or(|kind| matches!(self.support(kind), Some(Ok(()))))
+    }
+
+    /// Explains why clients replace `op`, unless they do not or the system file asks for it.
+    pub(super) fn describe_undeclared_lack(&self, op: Op) -> Option<String> {
+        let kind = optional_kind(op).filter(|kind| !self.declared_missing.contains(kind))?;
+        let (command, replacement) = match kind {
+            OptionalOperation::Cas => ("EVAL", "SET"),
+            OptionalOperation::Delete => ("DEL", "GET"),
         };
 
-        let mut missing = BTreeMap::new();
-        if let Err(failure) = &result.delete {
-            missing.insert(
-                "delete".to_owned(),
-                format!("clients sent GET instead, because DEL {failure}"),
-            );
+        match self.support(kind) {
+            Some(Ok(())) => None,
+            Some(Err(failure)) => Some(format!(
+                "clients sent {replacement} instead, because {command} {failure}; if the store has no {command}, add \
+                 \"{}\" to `missing_operations` in [protocol]",
+                op.kind()
+            )),
+            None => Some(format!(
+                "{command} could not be tried, because no SET of {TRIAL_KEY} succeeded"
+            )),
         }
-        if let Err(failure) = &result.cas {
-            missing.insert(
-                "cas".to_owned(),
-                format!("clients sent SET instead, because EVAL {failure}"),
-            );
-        }
-        missing
     }
 }
 
@@ -98,7 +113,7 @@ impl RedisClient {
         // A trial can take longer than an attempt, so it has its own task.
         if let Ok(guard) = shared.trial_lock.clone().try_lock_owned() {
             let trial = Trial {
-                client: RedisClient::new(self.hosts.clone(), self.port, self.sentinel_port, None, self.nodes),
+                client: RedisClient::new(self.hosts.clone(), self.config.clone(), None, self.nodes),
                 origin: with_op(write, PUT),
             };
             let shared = shared.clone();
@@ -140,18 +155,23 @@ struct Trial {
 impl Trial {
     /// Returns `None` if the node does not accept writes at present.
     async fn run(&self) -> Option<TrialResult> {
-        let cas = self.try_command(CAS).await?;
-        let mut delete = self.try_command(DELETE).await?;
+        let mut result = TrialResult::new();
+        for (kind, op) in [(OptionalOperation::Cas, CAS), (OptionalOperation::Delete, DELETE)] {
+            if !self.client.config.missing_operations.contains(&kind) {
+                result.insert(kind, self.try_command(op).await?);
+            }
+        }
 
         // Some servers acknowledge every command. For any other, a `DEL` without an effect is for the checks to find.
-        let acknowledges_anything = matches!(cas, Err(CommandFailure::UnexpectedReply));
+        let cas = result.get(&OptionalOperation::Cas);
+        let acknowledges_anything = matches!(cas, Some(Err(CommandFailure::UnexpectedReply)));
         if acknowledges_anything
-            && delete.is_ok()
+            && let Some(delete @ Ok(())) = result.get_mut(&OptionalOperation::Delete)
             && self.send(GET).await.ok()? != StoreOutcome::KeyValue(Response::Value(None))
         {
-            delete = Err(CommandFailure::NoEffect);
+            *delete = Err(CommandFailure::NoEffect);
         }
-        Some(TrialResult { delete, cas })
+        Some(result)
     }
 
     async fn try_command(&self, op: Op) -> Option<Support> {

@@ -21,7 +21,7 @@ const MAX_SEARCHED_FILES: usize = 10_000;
 const HEADER_BYTES: usize = 256;
 
 /// Returns `true` if `path` is a program or a library, or a directory that contains one.
-pub(super) fn contains_code(path: &Path) -> bool {
+pub fn contains_code(path: &Path) -> bool {
     let mut pending = VecDeque::from([path.to_owned()]);
     for _ in 0..MAX_SEARCHED_FILES {
         let Some(path) = pending.pop_front() else { break };
@@ -47,7 +47,7 @@ fn is_code(path: &Path) -> bool {
 }
 
 /// Returns the file that the kernel loads to execute `program`: the interpreter of a script, or the dynamic loader.
-pub(super) fn interpreter(program: &Path) -> Option<PathBuf> {
+pub(crate) fn interpreter(program: &Path) -> Option<PathBuf> {
     let file = open_regular_file(program)?;
     if let Some(line) = read_header(&file, 0).strip_prefix(b"#!") {
         return first_word(line);
