@@ -49,17 +49,17 @@ jobs:
           chmod +x schism
           ./schism doctor
           dpkg-query --show > packages-${{ matrix.shard }}.txt
-      # Replay the minimized runs of earlier bugs. For recordings of a system file, add `--system`.
+      # Replay the minimized runs of earlier bugs. For recordings of a system file or a program, add `--system`.
       - run: ./schism replay sims/regressions
         if: matrix.shard == 1
       # Each workflow run has its own block of a million seeds. Choose a count that the shards finish in time: `merge` fails
       # if any seed is missing.
-      # For a search that is limited only by time, use `fuzz --first-seed ${{ github.sha }}` in place of `sweep`, its
-      # scenario and its seeds.
+      # For a search that is limited only by time, use `fuzz --first-seed ${{ github.run_number }}000000` in place of
+      # `sweep`, its scenario and its seeds.
       - name: sweep
         if: ${{ !cancelled() && steps.doctor.outcome == 'success' }}
         run: >
-          ./schism sweep service --system "$SYSTEM_DIR/system.toml" --seeds ${{ github.run_id }}000000+800
+          ./schism sweep service --system "$SYSTEM_DIR/system.toml" --seeds ${{ github.run_number }}000000+800
           --shard ${{ matrix.shard }}/8 --time-limit 1h --max-failures 20 --out part-${{ matrix.shard }}.jsonl --annotations
       # A sweep records no traces. With one, a replay on another machine shows the first event that differs.
       - name: Write the traces of the recordings

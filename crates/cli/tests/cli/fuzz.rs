@@ -42,6 +42,17 @@ fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
 }
 
 #[test]
+fn sweep_that_ends_with_an_error_replaces_earlier_reports() {
+    let dir = TestDir::new();
+    let reports = "--junit junit.xml --markdown summary.md";
+    dir.run_expecting(exit::OK, &format!("sweep small.toml --seeds 1 {reports}"));
+
+    dir.run_expecting(exit::BAD_INPUT, &format!("sweep merge missing.jsonl {reports}"));
+    assert_mentions(&dir.read("junit.xml"), "<error");
+    assert_mentions(&dir.read("summary.md"), "**no verdict**");
+}
+
+#[test]
 fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");

@@ -86,6 +86,7 @@ fn recording_and_shrunk_run_show_the_requests_that_were_sent() {
 
     let report = run_with_system(&dir, "run nodes.toml --out failure.toml", &system, exit::VIOLATION);
     assert_contains(&report, " enqueue ");
+    assert_contains(&report, "replay failure.toml --system ");
     assert_contains(&dir.read("failure.toml"), "], # dequeue\n");
 
     let summary = run_with_system(
@@ -96,6 +97,36 @@ fn recording_and_shrunk_run_show_the_requests_that_were_sent() {
     );
     assert!(!summary.contains("put k"), "{summary}");
     assert_contains(&dir.read("small.toml"), "], # enqueue ");
+}
+
+#[test]
+fn file_starts_no_program_unless_the_command_line_names_it() {
+    let dir = TestDir::new();
+    dir.run_expecting(exit::VIOLATION, "run brief.toml --system dual-primary --out own.toml");
+    let recording = dir.read("own.toml");
+    let slides = include_str!("../class/slides.toml");
+
+    for system in ["nodes:touch started", "maelstrom/echo:touch started", "etcd"] {
+        let with_system = |text: &str| text.replace("system = \"dual-primary\"", &format!("system = \"{system}\""));
+        dir.write("received.toml", &with_system(&recording));
+        dir.write("slides.toml", &with_system(slides));
+
+        for command in [
+            "run received.toml",
+            "replay received.toml",
+            "replay received.toml --at 1s",
+            "replay received.toml received.toml",
+            "shrink received.toml",
+            "sweep received.toml",
+            "fuzz received.toml",
+            "export received.toml --to json",
+            "present slides.toml --html slides.html",
+        ] {
+            let output = dir.run_expecting(exit::USAGE, command);
+            assert_contains(&collapse_whitespace(&(output.out + &output.err)), "pass --system");
+        }
+    }
+    assert!(!dir.path("started").exists());
 }
 
 #[test]
@@ -184,17 +215,13 @@ mod maelstrom {
         );
 
         // `--send-once` makes the program incorrect.
-        run_with_system(
-            &dir,
-            "shrink nodes.toml --out shrunk.toml",
-            "maelstrom/broadcast:./node --send-once",
-            exit::OK,
-        );
+        let broken = "maelstrom/broadcast:./node --send-once";
+        run_with_system(&dir, "shrink nodes.toml --out shrunk.toml", broken, exit::OK);
         let shrunk = Recording::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
         assert!(shrunk.spec.script.len() < 10);
 
-        let replayed = dir.run_expecting(exit::VIOLATION, "replay shrunk.toml");
-        assert_contains(&replayed.out, "identical: all events");
+        let replayed = run_with_system(&dir, "replay shrunk.toml", broken, exit::VIOLATION);
+        assert_contains(&replayed, "identical: all events");
     }
 
     #[test]

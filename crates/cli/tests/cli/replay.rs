@@ -151,22 +151,6 @@ fn mismatched_trace_shows_both_events() {
 }
 
 #[test]
-fn recording_of_version_1_is_rejected() {
-    let dir = TestDir::new();
-    let explicit =
-        "[explicit]\nseed = 3\nsystem = 'raft'\nverdict = { verdict = 'pass' }\nschedule = []\nscript = []\n";
-    dir.write("old.toml", &format!("{BRIEF}\n{explicit}"));
-    let version_line = BRIEF.lines().position(|line| line == "version = 1").unwrap() + 1;
-
-    for command in ["replay", "run", "shrink"] {
-        let output = dir.run_expecting(exit::BAD_INPUT, &format!("{command} old.toml"));
-        let problem = format!("old.toml:{version_line}:11: recordings of version 1 are no longer supported");
-        assert_contains(&output.err, &problem);
-        assert_contains(&output.err, "help: record it again");
-    }
-}
-
-#[test]
 fn corrupt_trace_is_rejected() {
     let dir = dir_with_recording();
     dir.write(RECORDED, &with_other_digest(&dir.read(RECORDED)));

@@ -67,13 +67,38 @@ fn each_recording_in_directory_is_classified() {
     assert_eq!(summary["kind"], "replays");
     assert_eq!(summary["files"], 5);
     assert_transcript(&dir, "replay-directory");
+}
 
-    // An unreadable file never counts as a pass.
-    dir.run_expecting(exit::OK, &format!("replay {original} sims/regressions/diverged.toml"));
-    dir.run_expecting(
-        exit::BAD_INPUT,
-        &format!("replay {original} sims/regressions/half.toml"),
+#[test]
+fn exit_code_of_several_recordings_follows_from_their_verdicts() {
+    let (dir, original) = dir_with_recordings();
+    let fixed = "sims/regressions/changed.toml";
+    dir.run_expecting(exit::VIOLATION, &format!("replay {original} {original}"));
+    dir.run_expecting(exit::OK, &format!("replay {fixed} {fixed}"));
+
+    // Only the violation that the scenario expects is accepted.
+    for (safety, code) in [("split_brain", exit::OK), ("holds", exit::VIOLATION)] {
+        let expectation = format!("[expect.dual-primary]\nsafety = '{safety}'\nbecause = 'By design.'\n");
+        dir.write("expected.toml", &(dir.read(&original) + &expectation));
+        dir.run_expecting(code, "replay expected.toml expected.toml");
+    }
+
+    // Neither an unreadable file nor an inconclusive replay counts as a pass.
+    dir.run_expecting(exit::BAD_INPUT, &format!("replay {fixed} sims/regressions/half.toml"));
+    dir.write(
+        "shorter.toml",
+        &dir.read(&original).replace("for_ms = 2000", "for_ms = 20"),
     );
+    dir.run_expecting(exit::INCONCLUSIVE, &format!("replay {fixed} shorter.toml"));
+}
+
+#[test]
+fn several_recordings_replay_under_another_system_but_are_not_updated() {
+    let dir = TestDir::new();
+    dir.run_expecting(exit::OK, "run small.toml --system raft --seed 3 --out raft.toml");
+    let replay = "replay raft.toml raft.toml --system dual-primary";
+    dir.run_expecting(exit::VIOLATION, replay);
+    dir.run_expecting(exit::BAD_INPUT, &format!("{replay} --update"));
 }
 
 #[test]
@@ -106,7 +131,6 @@ fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
         std::fs::remove_file(dir.path(&format!("sims/regressions/{file}.toml"))).unwrap();
     }
     let replayed = dir.run("replay sims/regressions --format json");
-    assert_eq!(replayed.code, exit::OK, "{}", replayed.out);
     assert_eq!(replayed.last()["identical"], 2, "{}", replayed.out);
 }
 

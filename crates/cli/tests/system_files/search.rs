@@ -71,6 +71,19 @@ fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
 }
 
 #[test]
+fn listed_size_that_does_not_work_prevents_a_pass() {
+    let dir = write_store();
+    // Seven nodes are more than the scenario asks for.
+    edit(&dir, "store.toml", "[3]", "[3, 7]");
+    edit(&dir, "server.py", "size == 2", "size == 7");
+
+    let search = format!("{SEARCH} --seeds 1 --junit junit.xml");
+    assert_prints(&dir, &search, exit::INCONCLUSIVE, "the system lists a cluster of 7");
+    let junit = std::fs::read_to_string(dir.path().join("junit.xml")).unwrap();
+    assert!(junit.contains("<failure"), "{junit}");
+}
+
+#[test]
 fn promise_of_failover_must_be_exercised() {
     let dir = write_store();
     edit(&dir, "store.toml", "failover = false", "failover = true");

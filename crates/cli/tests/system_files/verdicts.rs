@@ -252,7 +252,7 @@ fn minimized_exit_is_saved_as_a_regression() {
     );
 
     let replay = "replay sims/regressions --system store.toml:mode=exit-after-1 --format json";
-    assert_prints(&dir, replay, 0, r#""result":"identical""#);
+    assert_prints(&dir, replay, 1, r#""result":"identical""#);
 }
 
 #[test]

@@ -88,6 +88,9 @@ impl ActiveFaults {
     pub fn register(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
         validate_schedule(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
 
+        if let Some(order) = &mut self.order {
+            order.push(self.effects.len());
+        }
         self.schedule.faults.push(fault);
         self.effects.push(None);
         Ok(self.effects.len() as u32 - 1)
@@ -107,9 +110,9 @@ impl ActiveFaults {
         ended.for_ms = Some((end - ended.start()).whole_millis().max(1));
     }
 
-    /// Replaces a fault whose trigger has fired with the result of [`executed_schedule::to_timed_fault`]. Call
+    /// Replaces a fault that waits for a trigger or a role with one that has another start time. Call
     /// [`ActiveFaults::start`] to start the replacement.
-    pub fn replace_triggered(&mut self, fault: u32, timed: Fault) {
+    pub fn reschedule(&mut self, fault: u32, timed: Fault) {
         self.schedule.faults[fault as usize] = timed;
     }
 

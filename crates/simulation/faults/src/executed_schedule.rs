@@ -4,7 +4,7 @@
 //! without triggers. Run results and recordings store that schedule, so replay and shrinking do not depend on triggers.
 
 use super::kinds::FaultKind;
-use super::schedule::{Fault, FaultSchedule};
+use super::schedule::{Fault, FaultSchedule, Origin};
 use super::topology::{Target, TargetRole, Topology};
 use schism_trace::HostId;
 
@@ -20,15 +20,26 @@ pub struct TriggerFiring {
 /// Converts a triggered fault into a timed fault that starts at the firing time. The target `@there` is replaced by the
 /// node on which the trigger fired. The fault ends no later than `duration_ms`, which is when the workload ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
-    let remaining_ms = duration_ms - firing.at_ms;
+    let kind = fault.kind.with_role(TargetRole::There, topology.host_name(firing.node));
+    let on_node = Fault { kind, ..fault.clone() };
+    starting_at(&on_node, firing.at_ms, duration_ms)
+}
+
+/// Returns `fault` without a trigger, starting at `at_ms`. It keeps its duration, but ends no later than `duration_ms`.
+pub fn starting_at(fault: &Fault, at_ms: u64, duration_ms: u64) -> Fault {
+    let remaining_ms = duration_ms - at_ms;
     let for_ms = match (fault.for_ms, fault.kind.default_duration_ms()) {
         (Some(for_ms), _) => Some(for_ms.min(remaining_ms)),
         (None, Some(default_ms)) if default_ms > remaining_ms => Some(remaining_ms),
         (None, _) => None,
     };
+    Fault::new(at_ms, for_ms, fault.kind.clone()).with_origin(fault.origin)
+}
 
-    let kind = fault.kind.with_role(TargetRole::There, topology.host_name(firing.node));
-    Fault::new(firing.at_ms, for_ms, kind).with_origin(fault.origin)
+/// Returns `true` if `fault` starts only once its roles have holders. A generated fault does not wait, because its
+/// generator has chosen the time so that a majority keeps running.
+pub fn waits_for_roles(fault: &Fault) -> bool {
+    fault.origin == Origin::Listed && fault.kind.role().is_some()
 }
 
 /// Returns the schedule as executed, sorted by start time and without the faults whose triggers never fired.

@@ -2,6 +2,8 @@
 //!
 //! A name identifies its system completely, so that workers, recordings and printed commands need nothing else.
 
+use crate::stores::SYSTEM_FILES;
+
 /// The prefix of the name of a system with an injected bug.
 pub const BUG_PREFIX: &str = "bug:";
 
@@ -21,6 +23,13 @@ pub fn is_program(name: &str) -> bool {
 pub fn is_system_file(name: &str) -> bool {
     let (path, _) = split_parameters(name);
     path.ends_with(".toml") && !is_program(name)
+}
+
+/// Returns `true` if the system called `name` starts programs. Only the command line may select such a system, because a
+/// file may come from someone else.
+pub fn starts_programs(name: &str) -> bool {
+    let is_embedded_file = SYSTEM_FILES.iter().any(|(embedded, _)| *embedded == name);
+    is_program(name) || is_system_file(name) || is_embedded_file
 }
 
 /// Splits the name of a system file into its path and its `NAME=VALUE` assignments. A value may contain a colon, unless

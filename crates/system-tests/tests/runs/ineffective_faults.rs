@@ -2,18 +2,20 @@
 
 use schism_checks::Verdict;
 use schism_kv::RAFT;
-use schism_run::{RunOptions, RunOutcome, run};
+use schism_run::{CompletedRun, RunOptions, RunOutcome, execute, run};
 use schism_scenario::Scenario;
 
 fn outcome(faults: &str) -> RunOutcome {
+    run_with(faults).outcome
+}
+
+fn run_with(faults: &str) -> CompletedRun {
     let text = format!(
         "version = 1\nname = \"struck\"\ntitle = \"Struck\"\nsites = [{{ name = \"a\", nodes = 3, clients = 3 }}]\n\
          timing = {{ duration_ms = 9000 }}\nworkload = {{ operations = 200 }}\nfaults = [{faults}]"
     );
     let scenario = Scenario::parse("struck", &text).unwrap();
-    run(&scenario, RAFT, 1, &RunOptions::default())
-        .expect("the run should complete")
-        .outcome
+    run(&scenario, RAFT, 1, &RunOptions::default()).expect("the run should complete")
 }
 
 /// Returns `true` if the run reports that `fault` never took effect.
@@ -53,19 +55,36 @@ fn deferred_or_probabilistic_fault_may_never_fire() {
 }
 
 #[test]
-fn unheld_role_matters_only_if_no_other_fault_fired() {
-    let leader_fault = |at_ms: u64, kind: &str| {
-        format!(r#"{{ at_ms = {at_ms}, for_ms = 900, fault = "{kind}", target = "@leader" }}"#)
-    };
+fn fault_on_a_role_waits_for_a_holder_and_replays_identically() {
+    let first = run_with(
+        r#"{ at_ms = 3000, for_ms = 900, fault = "crash", target = "@leader" },
+           { at_ms = 3100, for_ms = 700, fault = "power_loss", target = "@leader" },
+           { at_ms = 3200, for_ms = 100, fault = "clock", target = "@follower", offset_ms = 50 }"#,
+    );
+    assert_eq!(first.outcome.verdict, Verdict::Pass, "{:?}", first.outcome.inconclusive);
 
-    let alone = outcome(&leader_fault(1, "crash")).inconclusive;
+    let power_loss = first.spec.faults.last().unwrap();
+    assert_eq!(power_loss.kind.name(), "power_loss");
+    assert_eq!(power_loss.for_ms, Some(700));
+    assert_eq!(first.outcome.counters.power_losses, 1);
+
+    let replayed = execute(&first.to_recording().spec, RAFT, &RunOptions::default()).unwrap();
+    assert_eq!(replayed.outcome.digest, first.outcome.digest);
+}
+
+#[test]
+fn no_other_fault_stands_in_for_one_on_a_role() {
+    let crash = r#"{ at_ms = 8800, for_ms = 100, fault = "crash", target = "@leader" }"#;
+    let pause = r#"{ at_ms = 8850, for_ms = 100, fault = "pause", target = "@leader" }"#;
+    let reasons = outcome(&format!("{crash}, {pause}")).inconclusive.join("; ");
     assert!(
-        alone[0].starts_with("had no effect because no node held the role: crash of @leader"),
-        "{alone:?}"
+        reasons.contains("never started, because no node held the role"),
+        "{reasons}"
     );
 
-    let after_another = outcome(&[leader_fault(4000, "crash"), leader_fault(4100, "pause")].join(", ")).inconclusive;
-    assert_eq!(after_another, Vec::<String>::new());
+    let isolation = r#"fault = "isolate", target = "@follower""#;
+    let reasons = reasons_when_nested(isolation, isolation);
+    assert!(reasons.starts_with("had no effect: "), "{reasons}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Sweep reports for CI systems: JUnit XML, Markdown and GitHub annotations.
 
-use super::exit_status::CliError;
+use super::exit_status::{CliError, CommandStatus};
+use super::markdown;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::seed_results::{SeedFailure, SeedResults, group_names};
@@ -69,6 +70,27 @@ impl CiReportArgs {
         }
         Ok(())
     }
+
+    /// Writes reports that fail with `error`, for a sweep that has ended without a summary. A CI system would otherwise
+    /// show no failure, or the reports of an earlier sweep.
+    pub(crate) fn write_error(&self, error: &CliError) {
+        let (CliError::Usage(message) | CliError::Input(message) | CliError::Harness(message)) = error else {
+            return;
+        };
+
+        // The command already fails with `error`, which a failure to write these files must not replace.
+        if let Some(path) = &self.junit {
+            let mut suite = TestSuite::new("sweep");
+            suite.add_test_case(whole_sweep_case(NonSuccessKind::Error, message));
+            let _ = write_atomic(path, serialize_junit(suite));
+        }
+        if let Some(path) = &self.markdown {
+            let _ = write_atomic(
+                path,
+                format!("## sweep: **no verdict**\n\n{}\n", markdown::code(message)),
+            );
+        }
+    }
 }
 
 /// Returns the report title, which names the scenario and system.
@@ -79,9 +101,9 @@ fn title(summary: &SweepSummary) -> String {
 /// Renders one test case per seed, and an additional failing one if the sweep as a whole lacks evidence.
 fn render_junit(results: &SeedResults) -> String {
     let summary = &results.summary;
-    let mut suite = TestSuite::new(title(summary));
+    let mut suite = TestSuite::new(xml_text(&title(summary)));
 
-    let class = format!("schism.{}.{}", summary.scenario, summary.system);
+    let class = xml_text(&format!("schism.{}.{}", summary.scenario, summary.system));
     let seed_case = |seed: u64, status| {
         let mut case = TestCase::new(format!("seed {seed}"), status);
         case.set_classname(class.as_str());
@@ -94,12 +116,11 @@ fn render_junit(results: &SeedResults) -> String {
         suite.add_test_case(seed_case(failure.report.seed, junit_status(summary, failure)));
     }
 
-    if let Some(reason) = summary.tally.describe_missing_evidence()
-        && summary.tally.seeds > 0
-    {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_message(format!("inconclusive: {reason}"));
-        suite.add_test_case(TestCase::new("all seeds", status));
+    if let Some(reason) = summary.tally.describe_missing_evidence() {
+        suite.add_test_case(whole_sweep_case(
+            NonSuccessKind::Failure,
+            &format!("inconclusive: {reason}"),
+        ));
     }
 
     for (check, statuses) in &summary.properties {
@@ -110,6 +131,25 @@ fn render_junit(results: &SeedResults) -> String {
         suite.add_property((check.name(), counts.join(", ").as_str()));
     }
 
+    serialize_junit(suite)
+}
+
+/// Returns the failing test case that stands for the sweep as a whole.
+fn whole_sweep_case(kind: NonSuccessKind, message: &str) -> TestCase {
+    let mut status = TestCaseStatus::non_success(kind);
+    status.set_message(xml_text(message));
+    TestCase::new("all seeds", status)
+}
+
+/// Escapes the characters that XML cannot hold, or that the JUnit library would drop.
+fn xml_text(text: &str) -> String {
+    escape_control_chars(text)
+        .replace('\t', "\\u0009")
+        .replace('\u{fffe}', "\\ufffe")
+        .replace('\u{ffff}', "\\uffff")
+}
+
+fn serialize_junit(suite: TestSuite) -> String {
     let mut report = Report::new("schism sweep");
     report.add_test_suite(suite);
     report.to_string().expect("the report should serialize to a string")
@@ -121,8 +161,8 @@ fn junit_status(summary: &SweepSummary, failure: &SeedFailure) -> TestCaseStatus
         SeedClass::HarnessError | SeedClass::NoVerdict => TestCaseStatus::non_success(NonSuccessKind::Error),
         _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
     };
-    status.set_message(escape_control_chars(&failure.report.reason));
-    status.set_description(failure.replay.as_str());
+    status.set_message(xml_text(&failure.report.reason));
+    status.set_description(xml_text(&failure.replay));
     status
 }
 
@@ -146,22 +186,17 @@ fn render_markdown(results: &SeedResults) -> String {
     let summary = &results.summary;
     let seeds = pluralize(summary.tally.seeds, "seed");
     let failures = results.untolerated().count() as u64;
-    let verdict = if failures > 0 {
-        format!("**{} not as expected**", pluralize(failures, "seed"))
-    } else if summary.tally.describe_missing_evidence().is_some() {
-        "**inconclusive**".into()
-    } else {
-        "all as expected".into()
+    let verdict = match summary.status() {
+        CommandStatus::Expected => "all as expected".into(),
+        _ if failures > 0 => format!("**{} not as expected**", pluralize(failures, "seed")),
+        _ => "**inconclusive**".into(),
     };
 
-    let mut text = format!("## {}: {seeds}, {verdict}\n\n", title(summary));
+    let mut text = format!("## {}: {seeds}, {verdict}\n\n", markdown::text(&title(summary)));
     for line in verdict_lines(summary) {
-        let _ = writeln!(text, "* {}", line.text);
+        let _ = writeln!(text, "* {}", markdown::text(&line.text));
     }
     text.push('\n');
-    if summary.not_run > 0 {
-        let _ = writeln!(text, "{} did not run.\n", pluralize(summary.not_run, "seed"));
-    }
 
     if failures > 0 {
         text.push_str("| failure | seeds | command to reproduce the smallest |\n|---|---|---|\n");
@@ -188,28 +223,18 @@ fn format_failure_row(summary: &SweepSummary, name: &str, group: &[&SeedFailure]
         Some(symptom) => (name, &symptom.replay),
         None => (group[0].report.reason.as_str(), &group[0].replay),
     };
-    format!(
-        "| {} | {} | `{}` |\n",
-        escape_table_cell(label),
-        seeds.join(", "),
-        escape_table_cell(replay)
-    )
-}
-
-/// Escapes text for a Markdown table cell.
-fn escape_table_cell(text: &str) -> String {
-    escape_control_chars(text).replace('|', "\\|").replace('\n', " ")
+    markdown::table_row(&[markdown::text(label), seeds.join(", "), markdown::code(replay)])
 }
 
 /// Formats an error annotation as a workflow command:
 /// <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>. Line breaks and percent signs must
 /// be escaped.
 fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
-    let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
+    let escaped = |text: &str| escape_control_chars(text).replace('%', "%25").replace('\n', "%0A");
     let title = escaped(&format!("{}, seed {}", title(summary), failure.report.seed))
         .replace(':', "%3A")
         .replace(',', "%2C");
-    let message = format!("{}\n{}", escape_control_chars(&failure.report.reason), failure.replay);
+    let message = format!("{}\n{}", failure.report.reason, failure.replay);
     format!("::error title={title}::{}", escaped(&message))
 }
 
@@ -292,7 +317,10 @@ mod tests {
             text.contains(&format!("| lost_write | 3, 7 | `{}` |\n", command(3))),
             "{text}"
         );
-        assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
+        assert!(
+            text.contains(r"| harness: \<a\|b\> 100 % at \\u001b\[1m | 4 |"),
+            "{text}"
+        );
 
         let mut clean = empty_results();
         clean.add_logged(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
@@ -300,6 +328,26 @@ mod tests {
             render_markdown(&clean),
             "## split-brain under raft: 1 seed, all as expected\n\n* safety violations: 0\n\n"
         );
+    }
+
+    #[test]
+    fn incomplete_sweep_fails_in_every_report() {
+        let mut partial = empty_results();
+        partial.add_logged(&SeedEntry::Outcome(Box::new(passing_outcome(0))));
+
+        for (mut results, reason) in [(partial, "8 seeds did not run"), (empty_results(), "no seed ran")] {
+            let missing = 9 - results.summary.tally.seeds;
+            results.summary.finish(std::time::Duration::ZERO, missing);
+            assert_eq!(results.summary.status(), CommandStatus::Inconclusive);
+
+            let junit = render_junit(&results);
+            assert!(
+                junit.contains(&format!("<failure message=\"inconclusive: {reason}")),
+                "{junit}"
+            );
+            let text = render_markdown(&results);
+            assert!(text.contains("**inconclusive**") && text.contains(reason), "{text}");
+        }
     }
 
     #[test]

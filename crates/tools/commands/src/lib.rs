@@ -22,6 +22,7 @@ mod fault_args;
 pub mod hand_over;
 pub mod help;
 mod list;
+mod markdown;
 pub mod output_file_errors;
 pub mod overwrite_guard;
 mod parameter_args;
@@ -59,6 +60,7 @@ use schism_report::terminal_style::wrap_with_prefix;
 use schism_run::systems::ExecutorRequirement;
 use schism_run::{RunOptions, System, SystemError, SystemKind};
 use schism_scenario::name_suggestions::similar_name;
+use schism_scenario::system_names::starts_programs;
 use schism_scenario::{Recording, RunInput, is_injected_bug, is_system_file};
 use schism_sim::sim::SimulatorKind;
 use std::error::Error;
@@ -313,18 +315,21 @@ fn find_system(name: &str) -> Result<System, SystemError> {
     System::from_trusted_name(name)
 }
 
-/// Looks up the system that a recording names. A system file is refused, because a recording from someone else could
-/// use one to run any program.
+/// Looks up the system that a recording names. The recording may come from someone else, so it can start no program.
 fn recorded_system(name: &str) -> Result<System, CliError> {
-    if is_system_file(name) {
-        let option = recording_files::system_file_option(name);
-        return Err(CliError::Usage(format!(
-            "the recording needs the system file {name}; to run the programs in that file, pass{option}"
-        )));
+    if starts_programs(name) {
+        let option = recording_files::system_option(name);
+        let problem = if is_system_file(name) {
+            format!("the recording needs the system file {name}; to run the programs in that file")
+        } else {
+            "the recording needs an external program; to start it".to_owned()
+        };
+        return Err(CliError::Usage(format!("{problem}, pass{option}")));
     }
 
+    hand_over::require_systems([name]);
     let unknown = |_| CliError::input(format!("the recording uses the unknown system `{name}`"));
-    find_system(name).map_err(unknown)
+    name.parse::<System>().map_err(unknown)
 }
 
 /// Returns `system` after checking that its external program, if any, starts. Without this check, a broken program

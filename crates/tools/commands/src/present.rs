@@ -3,13 +3,16 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::hand_over;
 use super::overwrite_guard::ensure_no_overwrite;
+use super::parse_system;
 use super::terminal::Terminal;
 use clap::Args;
 use schism_report::atomic_file::write_atomic;
 use schism_report::json_lines::to_json_line;
+use schism_report::shell_quote;
 use schism_report::slides::{Deck, DeckError};
 use schism_run::System;
 use schism_scenario::size_limits::read_scenario_file;
+use schism_scenario::system_names::starts_programs;
 use schism_trace::rng::seed_range::parse_seed;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -25,6 +28,9 @@ pub(crate) struct PresentArgs {
     /// Seed of the runs [default: the one in the file of slides].
     #[arg(long, value_parser = parse_seed)]
     seed: Option<u64>,
+    /// Comma-separated systems that start programs, such as etcd, which the slides may run.
+    #[arg(long, value_delimiter = ',', value_parser = parse_system)]
+    systems: Vec<System>,
 }
 
 impl PresentArgs {
@@ -34,8 +40,21 @@ impl PresentArgs {
         let deck = load_deck(self.slides.as_deref())?;
         hand_over::require_systems(deck.system_names());
 
+        let is_permitted = |name: &str| self.systems.iter().any(|system| system.name() == name);
+        let forbidden = deck
+            .system_names()
+            .find(|name| starts_programs(name) && !is_permitted(name));
+        if let Some(name) = forbidden {
+            return Err(CliError::Usage(format!(
+                "the slides need an external program; to start it, pass --systems {}",
+                shell_quote(name)
+            )));
+        }
+
+        let mut systems = System::all_in_process();
+        systems.extend(&self.systems);
         let seed = self.seed.unwrap_or(deck.seed());
-        let presentation = deck.present(&System::all(), seed)?;
+        let presentation = deck.present(&systems, seed)?;
         write_atomic(&self.html, presentation.to_html())?;
 
         let title = &presentation.title;

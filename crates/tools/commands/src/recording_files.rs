@@ -5,8 +5,8 @@ use schism_report::atomic_file::write_atomic;
 use schism_report::recording_file::{self, RecordedTrace};
 use schism_report::{command_name, shell_quote};
 use schism_run::CompletedRun;
-use schism_scenario::is_system_file;
 use schism_scenario::recorded_inputs::hash_executable;
+use schism_scenario::system_names::starts_programs;
 use schism_sim::sim::SimulatorKind;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -112,7 +112,7 @@ pub(crate) fn format_replay_command(path: &Path, system: &str) -> String {
         "{} replay {}{}",
         command_name(),
         shell_quote(&path.display().to_string()),
-        system_file_option(system)
+        system_option(system)
     )
 }
 
@@ -122,13 +122,13 @@ pub(crate) fn format_shrink_command(path: &Path, system: &str) -> String {
         "{} shrink {}{}",
         command_name(),
         shell_quote(&path.display().to_string()),
-        system_file_option(system)
+        system_option(system)
     )
 }
 
-/// Returns the option, with a leading space, that a recording of a system file needs. It is empty for other systems.
-pub(crate) fn system_file_option(system: &str) -> String {
-    if is_system_file(system) {
+/// Returns the option, with a leading space, that a recording needs if its system starts programs. It is empty otherwise.
+pub(crate) fn system_option(system: &str) -> String {
+    if starts_programs(system) {
         format!(" --system {}", shell_quote(system))
     } else {
         String::new()

@@ -15,7 +15,8 @@ use clap::Args;
 use schism_checks::Verdict;
 use schism_report::shell_quote;
 use schism_run::{RunOptions, System, execute, generate};
-use schism_scenario::{Recording, RunSpec, is_system_file};
+use schism_scenario::system_names::starts_programs;
+use schism_scenario::{Recording, RunSpec};
 use schism_trace::rng::seed_range::parse_seed;
 use schism_trace::time::ScenarioTime;
 use std::path::{Path, PathBuf};
@@ -23,8 +24,8 @@ use std::path::{Path, PathBuf};
 /// Arguments of `schism replay`.
 #[derive(Args)]
 pub(crate) struct ReplayArgs {
-    /// Recordings to replay. If several files or a directory are given, one line is printed per recording, and the exit
-    /// code indicates whether any verdict has changed.
+    /// Recordings to replay. If several files or a directory are given, one line is printed per recording, and a
+    /// violation fails unless the recording's scenario expects it.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -187,7 +188,7 @@ pub(crate) fn replay(
 }
 
 /// Returns the status for the verdict of a replay. Nondeterminism takes precedence over everything but a violation.
-fn replay_status(verdict: Verdict, entry: &ReplayEntry) -> CommandStatus {
+pub(crate) fn replay_status(verdict: Verdict, entry: &ReplayEntry) -> CommandStatus {
     match verdict {
         Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
         verdict => verdict.into(),
@@ -196,8 +197,8 @@ fn replay_status(verdict: Verdict, entry: &ReplayEntry) -> CommandStatus {
 
 /// Returns the options, each with a leading space, that make a replay run `spec` on `system`.
 fn format_overrides(spec: &RunSpec, system: System) -> String {
-    // The command that replays a system file already names it.
-    let system = if is_system_file(system.name()) {
+    // The command already names a system that starts programs.
+    let system = if starts_programs(system.name()) {
         String::new()
     } else {
         format!(" --system {}", shell_quote(system.name()))

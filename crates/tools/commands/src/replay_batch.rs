@@ -3,21 +3,32 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files::{self, load_trace_for};
+use super::replay::replay_status;
 use super::replay_comparison::Replay;
 use super::terminal::Terminal;
 use super::{hand_over, load_recording, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
+use schism_checks::Verdict;
+use schism_report::compare::unmet_expectations;
 use schism_report::recording_file::trace_path;
 use schism_run::{CompletedRun, RunOptions, System};
-use schism_scenario::is_system_file;
+use schism_scenario::{ExpectedSafety, is_system_file};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+
+/// The statuses that a recording can have, in the order in which they determine the exit code.
+const PRECEDENCE: [CommandStatus; 5] = [
+    CommandStatus::Violation,
+    CommandStatus::Harness,
+    CommandStatus::Usage,
+    CommandStatus::Input,
+    CommandStatus::Inconclusive,
+];
 
 /// Replays the given files and directories, with `system` or else the recorded ones. If `update` is set, overwrites
 /// each recording whose replay has different events but the same verdict.
 ///
-/// The exit code is 1 if any verdict has changed, otherwise 70 if the harness failed, otherwise 65 if any file cannot be
-/// read, otherwise 0.
+/// The exit code follows from the verdicts of the replays, and not from whether they are the recorded ones.
 pub(crate) fn replay_all(
     paths: &[PathBuf],
     system: Option<System>,
@@ -30,18 +41,22 @@ pub(crate) fn replay_all(
     }
 
     let mut totals = ReplayTotals::default();
-    let mut has_harness_error = false;
+    let mut statuses = Vec::new();
     for path in paths {
         for file in list_recordings(path)? {
-            let entry = match replay_catching_panic(&file, system, options) {
-                Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
-                    ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
-                    recording_files::save_with_trace(&run, &file)?;
-                    ReplayEntry { updated: true, ..entry }
+            let entry = match replay_catching_panic(&file, system, options, update) {
+                Ok((mut entry, run)) => {
+                    if update && entry.result == ReplayStatus::Diverged {
+                        ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
+                        recording_files::save_with_trace(&run, &file)?;
+                        entry.updated = true;
+                    }
+                    entry.failure = describe_failure(&run);
+                    statuses.push(status_of_replay(&run, &entry));
+                    entry
                 }
-                Ok((entry, _)) => entry,
                 Err(failure) => {
-                    has_harness_error |= failure.status() == CommandStatus::Harness;
+                    statuses.push(failure.status());
                     ReplayEntry {
                         file: file.display().to_string(),
                         reason: Some(failure.into_message()),
@@ -57,15 +72,44 @@ pub(crate) fn replay_all(
     }
     terminal.print_report(&totals);
 
-    if totals.changed > 0 {
-        Ok(CommandStatus::Violation)
-    } else if has_harness_error {
-        Ok(CommandStatus::Harness)
-    } else if totals.unreadable > 0 {
-        Ok(CommandStatus::Input)
+    let worst = PRECEDENCE.into_iter().find(|status| statuses.contains(status));
+    Ok(worst.unwrap_or(CommandStatus::Expected))
+}
+
+/// Returns the status that a replay of this file alone would have, unless its violation is expected.
+fn status_of_replay(run: &CompletedRun, entry: &ReplayEntry) -> CommandStatus {
+    if is_expected_violation(run) {
+        replay_status(Verdict::Pass, entry)
     } else {
-        Ok(CommandStatus::Expected)
+        replay_status(run.outcome.verdict, entry)
     }
+}
+
+/// Explains why `run` does not count as a pass, if it does not.
+fn describe_failure(run: &CompletedRun) -> Option<String> {
+    let outcome = &run.outcome;
+    match outcome.verdict {
+        Verdict::Pass => None,
+        Verdict::Violation if is_expected_violation(run) => None,
+        Verdict::Violation => Some(format!(
+            "violation: {}",
+            summarize_verdict(&outcome.to_recorded_verdict())
+        )),
+        Verdict::Inconclusive => Some(format!("inconclusive: {}", outcome.inconclusive.join("; "))),
+    }
+}
+
+/// Returns `true` if the run has a violation, and its scenario says that the system fails in this way.
+fn is_expected_violation(run: &CompletedRun) -> bool {
+    let settings = &run.spec.settings;
+    let Some(expectation) = settings.expect.get(&run.outcome.system) else {
+        return false;
+    };
+
+    let expects_violation =
+        expectation.safety != ExpectedSafety::Holds || expectation.strands_majority || expectation.live == Some(false);
+    let is_as_expected = unmet_expectations(settings, &run.outcome).is_empty();
+    run.outcome.verdict == Verdict::Violation && expects_violation && is_as_expected
 }
 
 /// Returns the system of each readable recording in `paths`. The files are read lazily.
@@ -109,8 +153,9 @@ fn replay_catching_panic(
     file: &Path,
     system: Option<System>,
     options: &RunOptions,
+    update: bool,
 ) -> Result<(ReplayEntry, CompletedRun), CliError> {
-    catch_unwind(AssertUnwindSafe(|| replay_file(file, system, options)))
+    catch_unwind(AssertUnwindSafe(|| replay_file(file, system, options, update)))
         .unwrap_or_else(|_| Err(CliError::Harness("the replay panicked; see the message above".into())))
 }
 
@@ -119,6 +164,7 @@ fn replay_file(
     file: &Path,
     system: Option<System>,
     options: &RunOptions,
+    update: bool,
 ) -> Result<(ReplayEntry, CompletedRun), CliError> {
     let name = file.display().to_string();
     let recording = load_recording(&name)?;
@@ -129,9 +175,9 @@ fn replay_file(
 
     // `--update` would otherwise replace the recording with one of another system.
     let are_system_files = is_system_file(&recording.system) && is_system_file(system.name());
-    if system.name() != recording.system && !are_system_files {
+    if update && system.name() != recording.system && !are_system_files {
         return Err(CliError::input(format!(
-            "the recording is of {}, not of {system}",
+            "the recording is of {}, so --update cannot replace it with one of {system}",
             recording.system
         )));
     }

@@ -18,6 +18,7 @@ use schism_report::recording_file;
 use schism_report::terminal_style::{LINE_WIDTH, wrap_text};
 use schism_run::{CompletedRun, System, generate};
 use schism_scenario::shrink::{Failure, ShrinkLimits, ShrinkResult, TrialResult, join_check_names};
+use schism_scenario::system_names::starts_programs;
 use schism_scenario::{RunInput, is_system_file};
 use schism_search::runner::InProcessRunner;
 use schism_search::shrink::Shrinker;
@@ -205,8 +206,13 @@ impl ShrinkArgs {
         if selected.name() == recorded || are_system_files {
             return Ok((selected, seed));
         }
+        let remedy = if starts_programs(recorded) {
+            format!("pass{}", recording_files::system_option(recorded))
+        } else {
+            "omit --system".to_owned()
+        };
         Err(CliError::Usage(format!(
-            "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
+            "{} is a recording of {recorded}; {remedy}, or shrink the original scenario",
             self.scenario_args.scenario
         )))
     }

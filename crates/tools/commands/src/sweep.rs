@@ -98,8 +98,13 @@ impl SweepArgs {
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (input, system) = self.prepare()?;
+        let result = self.sweep(&input, system, terminal);
+        result.inspect_err(|error| self.reports.write_error(error))
+    }
+
+    fn sweep(&mut self, input: &RunInput, system: System, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let workers = Workers::new(system, &self.scenario_args.run_options(), self.worker_limits);
-        let generator = workers.create_generator(&input)?;
+        let generator = workers.create_generator(input)?;
 
         // An enumeration has one seed for each schedule.
         if let Some(bound) = generator.schedule_bound() {
@@ -109,7 +114,7 @@ impl SweepArgs {
         let sample = self.determinism_sample(seeds)?;
 
         let interrupt = InterruptFlag::install()?;
-        let header = self.header(&input, &generator, system, seeds);
+        let header = self.header(input, &generator, system, seeds);
         let (log, resumed_log) = self.open_log(&header, &generator, system)?;
         if let Some(profile) = generator.profile() {
             terminal.print_report(profile);
@@ -123,7 +128,7 @@ impl SweepArgs {
             records_violations: self.expect == ExpectedVerdict::Pass,
         };
         let mut state = SweepState {
-            sweep: &self,
+            sweep: self,
             bar: terminal.progress_bar(self.limits.progress_length(seeds), ""),
             terminal,
             log,
@@ -321,7 +326,7 @@ impl SweepState<'_> {
         summary.finish(started.elapsed(), missing);
 
         // If every seed ran, do not report the sweep as stopped early, even if the last seed reached a limit.
-        if is_unbounded || summary.not_run > 0 {
+        if is_unbounded || summary.tally.not_run > 0 {
             summary.stopped = stop_reason;
         }
         if summary.stopped.is_some() && sweep.out.is_some() {

@@ -47,7 +47,11 @@ impl MergeArgs {
     /// Merges the logs and prints their summary.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         self.reports.ensure_no_overwrite(&self.files, &self.out)?;
+        self.merge(terminal)
+            .inspect_err(|error| self.reports.write_error(error))
+    }
 
+    fn merge(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let mut merge = LogMerger::default();
         let mut unreadable_lines = 0;
         for path in &self.files {

@@ -162,7 +162,7 @@ fn triggered_fault_is_replaced_when_it_fires() {
     let mut active = none_started(vec![Crash { target: target("n1") }.into()]);
     let timed = Fault::new(700, Some(50), Crash { target: target("n2") });
 
-    active.replace_triggered(0, timed.clone());
+    active.reschedule(0, timed.clone());
     assert_eq!(active.schedule().faults, [timed]);
 
     active.start(0, None);

@@ -127,6 +127,13 @@ impl System {
         with_registry(|registry| registry.systems.clone())
     }
 
+    /// Returns the registered systems that start no program, and that a file from someone else may therefore select.
+    pub fn all_in_process() -> Vec<System> {
+        let mut systems = System::all();
+        systems.retain(|system| system.program().is_none());
+        systems
+    }
+
     /// Returns the names of all registered systems.
     pub fn names() -> Vec<&'static str> {
         System::all().into_iter().map(System::name).collect()

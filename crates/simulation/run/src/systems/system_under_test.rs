@@ -21,7 +21,7 @@ pub trait SystemUnderTest {
     }
 
     /// Returns the features that the run did not test because the system turned out to lack them, such as `cas`, each with
-    /// the reason. The report of a pass lists them.
+    /// the reason. Any entry makes the run inconclusive, so a lack that the user has declared is not one.
     #[doc(hidden)]
     fn untested_features(&self) -> BTreeMap<String, String> {
         BTreeMap::new()

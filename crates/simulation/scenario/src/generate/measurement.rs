@@ -22,7 +22,6 @@ pub struct Measurement {
 /// The state of measuring a system.
 struct Profiler<'a, E> {
     scenario: &'a Scenario,
-    system: &'a DeclaredSystem,
     measure: &'a dyn Fn(&RunSpec) -> Result<Measurement, E>,
     profile: SystemProfile,
 }
@@ -37,7 +36,6 @@ pub(super) fn profile<E: From<ScenarioError> + Display>(
 ) -> Result<SystemProfile, E> {
     let mut profiler = Profiler {
         scenario,
-        system,
         measure,
         profile: declared_profile(scenario, swarm, system)?,
     };
@@ -79,6 +77,10 @@ fn declared_profile(
         return Err(ScenarioError::without_location(&scenario.settings.name, problem, help));
     }
 
+    // A system that only needs a minimum of nodes keeps the rest of the default.
+    let any_size = FaultAssumptions::default().nodes;
+    let lists_sizes = !any_size.ends_with(sizes);
+
     // The usual size is the one whose number of members is closest to the scenario's. It comes first, and is always kept.
     let stateless_count = system.hosts.stateless_nodes.len() as u16;
     let scenario_size = scenario.settings.topology().node_count as u16 + stateless_count;
@@ -87,11 +89,17 @@ fn declared_profile(
 
     let usual = sizes[0];
     let [min_nodes, max_nodes] = swarm.nodes;
-    sizes.retain(|nodes| *nodes == usual || (min_nodes..=max_nodes).contains(nodes));
+    // The scenario's maximum only saves time, so it does not exclude a listed size, unless the scenario fixes the size.
+    let tests_larger = lists_sizes && min_nodes < max_nodes;
+    sizes.retain(|nodes| {
+        let is_small_enough = *nodes <= max_nodes || (tests_larger && any_size.contains(nodes));
+        *nodes == usual || (*nodes >= min_nodes && is_small_enough)
+    });
 
     Ok(SystemProfile {
         assumptions,
         stateless_count,
+        lists_sizes,
         election_ms: system.election_ms,
         promises_failover: system.promises_failover,
         // A program may sync too rarely for a short run to show it.
@@ -150,7 +158,8 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
         Ok(())
     }
 
-    /// Leaves clusters of `nodes` out of the search if they do not work without faults.
+    /// Leaves clusters of `nodes` out of the search if they do not work without faults. If the system lists that size,
+    /// the search then cannot pass.
     fn measure_size(&mut self, nodes: u16) {
         let run = MeasurementRun::Size(nodes);
         let problem = match self.run(run) {
@@ -176,8 +185,7 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
         }
 
         // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
-        let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
         let has_served_unsafely = measurement.has_served && measurement.is_unsafe;
-        is_promised || has_served_unsafely
+        self.profile.lists_sizes || has_served_unsafely
     }
 }

@@ -8,7 +8,7 @@ use crate::{MeasurementRun, SystemProfile};
 use rand::seq::{IndexedRandom, SliceRandom};
 use schism_faults::kinds::FaultKindId;
 use schism_trace::rng::{self, RngStream};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of consecutive seeds that cover all pairs.
 const BLOCK_SEEDS: u64 = 20;
@@ -309,6 +309,9 @@ impl<'a> CoveringArray<'a> {
 pub struct SettingCoverage {
     missing: Vec<[Setting; 2]>,
     covered: BTreeSet<Setting>,
+    /// The number of seeds that have run in each block, until one is complete.
+    block_sizes: BTreeMap<u64, u64>,
+    has_complete_block: bool,
 }
 
 impl SettingCoverage {
@@ -320,20 +323,41 @@ impl SettingCoverage {
         let missing = pairs.filter(|pair| !matches!(pair[0], Setting::Nodes(nodes) if !profile.works_with(nodes)));
         SettingCoverage {
             missing: missing.collect(),
-            covered: BTreeSet::new(),
+            ..SettingCoverage::default()
         }
     }
 
     /// Adds a seed that has run.
     pub fn add(&mut self, profile: &SystemProfile, seed: u64) {
-        let is_sampled =
-            MeasurementRun::from_seed(seed, profile).is_none() && !seed.is_multiple_of(AS_WRITTEN_INTERVAL);
+        if MeasurementRun::from_seed(seed, profile).is_some() {
+            return;
+        }
+
+        if !self.has_complete_block {
+            let size = self.block_sizes.entry(seed / BLOCK_SEEDS).or_default();
+            *size += 1;
+            self.has_complete_block = *size == BLOCK_SEEDS;
+        }
+
+        let is_sampled = !seed.is_multiple_of(AS_WRITTEN_INTERVAL);
         if is_sampled && !self.missing.is_empty() {
             let configuration = profile.configuration(seed);
             self.missing
                 .retain(|pair| !pair.iter().all(|setting| configuration.has(*setting)));
             self.covered.extend(configuration.settings);
         }
+    }
+
+    /// Explains why the seeds are too few to have had every setting, unless all seeds of some block have run.
+    pub fn describe_shortfall(&self) -> Option<String> {
+        if self.has_complete_block {
+            return None;
+        }
+
+        let largest = self.block_sizes.values().max().unwrap_or(&0);
+        Some(format!(
+            "only {largest} of the {BLOCK_SEEDS} seeds that cover the settings have run"
+        ))
     }
 
     /// Returns the names of the settings that no seed has had, and then of the missing pairs of the others.

@@ -24,6 +24,9 @@ pub struct SystemProfile {
     pub promises_failover: bool,
     /// Each size at which the cluster does not work even without faults, with the reason.
     pub skipped_sizes: Vec<(u16, String)>,
+    /// Whether the system lists its sizes, and so promises to work at each.
+    #[serde(default)]
+    pub lists_sizes: bool,
     /// The seeds of the measurements that had a violation. A search runs them like its own seeds.
     pub failed_measurements: Vec<u64>,
     /// The median time to serve a read or a write without faults, whichever is longer.
@@ -81,6 +84,11 @@ impl SystemProfile {
     pub fn property_of_long_outages(&self) -> Option<CheckName> {
         let applies = self.promises_failover && self.usual_members() > 2 && !self.outage_kinds().is_empty();
         applies.then_some(CheckName::ConnectedMajority)
+    }
+
+    /// Returns a size that the system lists but that does not work even without faults, with the reason.
+    pub fn broken_listed_size(&self) -> Option<&(u16, String)> {
+        self.skipped_sizes.first().filter(|_| self.lists_sizes)
     }
 
     /// Describes each size that was left out, each time that could not be measured, and each violation.

@@ -9,6 +9,7 @@ use super::{NotReproducedError, ShrinkLimits};
 use crate::{Recording, RunSpec};
 use schism_checks::CheckName;
 use schism_faults::definition::FaultFamily;
+use schism_faults::executed_schedule::waits_for_roles;
 use schism_trace::rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -315,6 +316,9 @@ impl<'a> ShrinkSearch<'a> {
         if self.requires_scripted_evidence && !cites_no_probe(trial, self.check, &candidate.spec) {
             return false;
         }
+        if has_postponed_fault(trial, &candidate.spec) {
+            return false;
+        }
         trial.failure(self.check).is_some()
     }
 
@@ -384,6 +388,16 @@ pub(super) fn edited(base: &RunSpec, change: impl FnOnce(&mut RunSpec)) -> RunSp
 fn cites_no_probe(trial: &TrialResult, check: Failure, spec: &RunSpec) -> bool {
     let script: BTreeSet<u32> = spec.script.iter().map(|op| op.id).collect();
     trial.cited_operations(check).iter().all(|id| script.contains(id))
+}
+
+/// Returns `true` if a fault of `spec` had to wait for the holder of its role. That undoes the reduction of its start
+/// time, which the search would then repeat until its budget is exhausted.
+fn has_postponed_fault(trial: &TrialResult, spec: &RunSpec) -> bool {
+    let Some(executed) = &trial.recording else {
+        return false;
+    };
+    let mut timed = spec.faults.iter().filter(|fault| fault.when.is_none());
+    timed.any(|fault| waits_for_roles(fault) && !executed.spec.faults.contains(fault))
 }
 
 /// Counts the faults that start within the first election timeout.

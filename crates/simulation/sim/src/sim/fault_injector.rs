@@ -6,6 +6,7 @@
 use super::pattern_runner::PatternRunner;
 use super::process_control::ProcessControl;
 use super::simulation_spec::SimulationSpec;
+use super::transition_queue::TransitionQueue;
 use super::trigger_watcher::TriggerWatcher;
 use crate::executor::host_task::RESTART_DELAY;
 use crate::executor::process_table::NodePanic;
@@ -20,7 +21,6 @@ use schism_trace::time::{ScenarioTime, TrueTime};
 use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::sync::Arc;
 use std::time::Duration;
-use tiny_sort::stable::sort_by_key;
 
 /// The part of an instant in which the simulator acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,12 +38,11 @@ struct Restart {
 
 /// An injector that applies the fault timeline as time advances.
 pub(crate) struct FaultInjector {
-    /// The pending transitions, in reverse chronological order.
-    transitions: Vec<FaultTransition>,
+    transitions: TransitionQueue,
     workload_end: ScenarioTime,
     triggers: TriggerWatcher,
     patterns: PatternRunner,
-    /// Whether triggers or patterns change the schedule during the run.
+    /// Whether triggers, patterns or vacant roles may change the schedule during the run.
     is_dynamic: bool,
     sim_state: Arc<SimState>,
     pub hosts: Vec<Host>,
@@ -58,14 +57,13 @@ pub(crate) struct FaultInjector {
 impl FaultInjector {
     /// Creates an injector at the start of the timeline.
     pub(crate) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>, hosts: Vec<Host>) -> FaultInjector {
-        let FaultTimeline { mut transitions } = spec.timeline();
-        transitions.reverse();
         let patterns = PatternRunner::new(spec, sim_state.clone());
+        let may_wait = |fault: &Fault| fault.when.is_some() || executed_schedule::waits_for_roles(fault);
 
         FaultInjector {
-            transitions,
+            transitions: TransitionQueue::new(spec),
             workload_end: spec.end(),
-            is_dynamic: patterns.is_active() || spec.schedule.faults.iter().any(|fault| fault.when.is_some()),
+            is_dynamic: patterns.is_active() || spec.schedule.faults.iter().any(may_wait),
             patterns,
             triggers: TriggerWatcher::new(&spec.schedule, &spec.topology, spec.end()),
             sim_state,
@@ -123,7 +121,7 @@ impl FaultInjector {
 
     fn apply_due_transitions(&mut self, processes: &mut impl ProcessControl, now: TrueTime, scenario_start: TrueTime) {
         let scenario_time = now.to_scenario(scenario_start);
-        while let Some(transition) = self.transitions.pop_if(|transition| transition.time <= scenario_time) {
+        while let Some(transition) = self.transitions.pop_due(scenario_time, &self.sim_state) {
             self.apply(processes, &transition);
 
             // The fault may be why a process could not run, and the system must not be blamed for the back-off.
@@ -221,7 +219,7 @@ impl FaultInjector {
 
     /// Returns the next time at which a fault may start or end.
     fn next_fault_change(&self, now: ScenarioTime) -> Option<ScenarioTime> {
-        let transition = self.transitions.last().map(|transition| transition.time);
+        let transition = self.transitions.next_time();
         let pattern = self.patterns.is_active().then_some(now);
         let trigger = self.triggers.next_check(&self.sim_state, now);
 
@@ -231,26 +229,17 @@ impl FaultInjector {
     /// Adds the transitions of the triggered faults that fire at `now`, and those of the current pattern.
     fn schedule_reactions(&mut self, now: ScenarioTime) {
         let fired = self.triggers.take_fired(&self.sim_state, &self.hosts, now);
-        let from_pattern = self.patterns.poll(now);
-        if fired.is_empty() && from_pattern.is_empty() {
+        let mut transitions = self.patterns.poll(now);
+        if fired.is_empty() && transitions.is_empty() {
             return;
         }
 
-        self.transitions.extend(from_pattern);
         for (index, fault) in fired {
-            self.transitions
-                .extend(FaultTimeline::fault_transitions(index, &fault, self.workload_end));
+            transitions.extend(FaultTimeline::fault_transitions(index, &fault, self.workload_end));
             self.sim_state
-                .with_active_faults(|active| active.replace_triggered(index, fault));
+                .with_active_faults(|active| active.reschedule(index, fault));
         }
-
-        // The queue has its earliest transition last. If transitions have the same time and kind, order them by when
-        // their faults started, as the recorded schedule does.
-        let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
-        let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
-        sort_by_key(&mut self.transitions, |transition| {
-            std::cmp::Reverse((transition.time, transition.kind, rank(transition.fault)))
-        });
+        self.transitions.extend(transitions, &self.sim_state);
     }
 
     /// Returns the schedule as executed, and renumbers the faults in `trace` and `reports` to match it.

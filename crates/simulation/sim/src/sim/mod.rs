@@ -12,6 +12,7 @@
 //! * `trigger_watcher`: fires event-triggered faults.
 //! * `pattern_runner`, `pattern_steps`, `phase_steps`, `step_list` and `pattern_context`: run fault patterns,
 //!   enumerated schedules and the steps of property tests.
+//! * `transition_queue`: orders the transitions of the fault schedule, and lets a fault on a role wait for a holder.
 //! * `fault_injector`: applies each transition of the fault schedule.
 //! * `hang_detection`: a step counter for detecting hangs from another thread.
 
@@ -30,6 +31,7 @@ mod sim_output;
 mod simulation_error;
 pub mod simulation_spec;
 mod step_list;
+mod transition_queue;
 mod trigger_watcher;
 mod turmoil_simulator;
 pub mod workload;
@@ -39,6 +41,7 @@ pub use hang_detection::StepCounter;
 pub use sim_output::{SimOutput, SimProgress};
 pub use simulation_error::SimulationError;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
+pub use transition_queue::TransitionQueue;
 pub use workload::SimWorkload;
 
 use crate::context::event_recorder::EventRecorder;

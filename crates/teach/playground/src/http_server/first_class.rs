@@ -40,7 +40,7 @@ async fn serve_page(State(html): State<Arc<OnceCell<String>>>) -> Result<Respons
 
 async fn build_page() -> Result<String, SlidesError> {
     let deck = Deck::first_class();
-    let presentation = spawn_blocking(move || deck.present(&System::all(), deck.seed())).await??;
+    let presentation = spawn_blocking(move || deck.present(&System::all_in_process(), deck.seed())).await??;
     let html = spawn_blocking(move || presentation.to_html()).await?;
     Ok(site_header::add_to_slides(&html))
 }

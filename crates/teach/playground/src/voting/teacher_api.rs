@@ -85,7 +85,7 @@ async fn serve_page(State(endpoint): State<SlidesEndpoint>) -> Result<Response, 
 
 async fn build_page(endpoint: &SlidesEndpoint) -> Result<String, SlidesError> {
     let deck = Arc::clone(&endpoint.deck);
-    let presentation = spawn_blocking(move || deck.present(&System::all(), deck.seed())).await??;
+    let presentation = spawn_blocking(move || deck.present(&System::all_in_process(), deck.seed())).await??;
 
     endpoint
         .shared

@@ -87,6 +87,9 @@ pub(crate) struct ReplayEntry {
     /// The results of other schedules, if the recorded violation did not recur.
     pub other_schedules: Option<OtherSchedules>,
     pub updated: bool,
+    /// The unexpected violation of one of several replays, or the reason why it is inconclusive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
     /// The way in which a replay with the recorded verdict differs.
     #[serde(skip)]
     pub divergence: Divergence,
@@ -157,13 +160,19 @@ impl Report for ReplayEntry {
             ReplayStatus::Identical => (Highlight::Good, "identical"),
             ReplayStatus::Diverged => (Highlight::Warn, "diverged"),
             ReplayStatus::Unreadable => (Highlight::Bad, "unreadable"),
+            ReplayStatus::Passes => (Highlight::Good, "changed"),
             _ => (Highlight::Bad, "changed"),
+        };
+        let highlight = if self.failure.is_some() {
+            Highlight::Bad
+        } else {
+            highlight
         };
         let updated = if self.updated { " (updated)" } else { "" };
         let label = text.style.paint(highlight, &format!("{label:<10}"));
         text.line(format!("{label} {}{updated}", self.file));
 
-        for note in self.reason.iter().chain(&self.notes()) {
+        for note in self.failure.iter().chain(&self.reason).chain(&self.notes()) {
             text.row(11, "", note);
         }
     }
@@ -218,9 +227,10 @@ pub(crate) struct ReplayTotals {
     files: u64,
     identical: u64,
     diverged: u64,
-    pub changed: u64,
-    pub unreadable: u64,
+    changed: u64,
+    unreadable: u64,
     updated: u64,
+    failures: u64,
 }
 
 impl ReplayTotals {
@@ -229,6 +239,9 @@ impl ReplayTotals {
         self.files += 1;
         if entry.updated {
             self.updated += 1;
+        }
+        if entry.failure.is_some() {
+            self.failures += 1;
         }
 
         match entry.result {
@@ -251,6 +264,7 @@ impl Report for ReplayTotals {
             changed,
             unreadable,
             updated,
+            failures,
         } = *self;
 
         let updated = if updated > 0 {
@@ -260,5 +274,11 @@ impl Report for ReplayTotals {
         };
         let counts = format!("{identical} identical, {diverged} diverged, {changed} changed, {unreadable} unreadable");
         text.paragraph(None, format!("{}: {counts}{updated}", pluralize(files, "file")));
+        if failures > 0 {
+            text.paragraph(
+                Highlight::Bad,
+                format!("{} did not pass", pluralize(failures, "replay")),
+            );
+        }
     }
 }

@@ -117,9 +117,7 @@ fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
     }
 
     if outcome.verdict == Verdict::Pass {
-        let features = group_by_reason(&outcome.untested_features);
-        let faults = group_by_reason(&outcome.untested_faults);
-        for line in features.iter().chain(&faults) {
+        for line in &group_by_reason(&outcome.untested_faults) {
             write_metric(text, "not tested", escape_control_chars(line));
         }
     }

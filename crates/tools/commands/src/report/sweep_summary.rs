@@ -80,7 +80,11 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
     if let Some(reason) = tally.describe_missing_evidence()
         && tally.verdict() == Verdict::Inconclusive
     {
-        lines.push(VerdictLine::new(format!("inconclusive: {reason}"), Highlight::Bad));
+        let text = format!("inconclusive: {}", escape_control_chars(&reason));
+        lines.push(VerdictLine::new(text, Highlight::Bad));
+    } else if tally.not_run > 0 {
+        let text = format!("{} did not run", pluralize(tally.not_run, "seed"));
+        lines.push(VerdictLine::new(text, Highlight::Warn));
     }
 
     let errors = describe_harness_errors(summary);
@@ -263,14 +267,9 @@ fn write_execution(text: &mut TextBuilder, summary: &SweepSummary) {
         write_metric(text, "resumed", format!("{} read from the log", seeds(summary.resumed)));
     }
 
-    let mut stopped = Vec::new();
     if let Some(reason) = &summary.stopped {
-        stopped.push(format!("by {reason}"));
+        write_metric(text, "stopped", format!("by {reason}"));
     }
-    if summary.not_run > 0 {
-        stopped.push(format!("{} did not run", seeds(summary.not_run)));
-    }
-    write_metric(text, "stopped", stopped.join("; "));
 
     if summary.compared > 0 && summary.differing.is_empty() {
         let compared = seeds(summary.compared);
@@ -394,7 +393,7 @@ mod tests {
             "chaos under store, 2 seeds: pass\n  safety violations: 0\n"
         );
 
-        summary.not_run = 1;
+        summary.tally.not_run = 1;
         assert!(text(&summary).starts_with("chaos under store, 2 seeds: inconclusive\n"));
 
         summary.hangs = 1;

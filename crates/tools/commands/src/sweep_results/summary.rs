@@ -61,8 +61,6 @@ pub(crate) struct SweepSummary {
     pub compared: u64,
     /// The seeds whose two runs differ, which shows that state persists between runs.
     pub differing: Vec<u64>,
-    /// The number of seeds and replacements that did not run, because the sweep stopped early.
-    pub not_run: u64,
     /// The number of seeds that ran before the sweep was resumed.
     pub resumed: u64,
     /// The reason why the sweep stopped before its last seed.
@@ -187,7 +185,7 @@ impl SweepSummary {
             covered: 0,
             numbers: BTreeSet::new(),
         });
-        let tally = SeedTally::new(TallyRule {
+        let mut tally = SeedTally::new(TallyRule {
             kind: SearchKind::of_scenario(header.is_generated),
             aborts_are_violations: false,
             expects_violation: expect == ExpectedVerdict::Violation,
@@ -195,6 +193,7 @@ impl SweepSummary {
             known_failures: header.known_failures,
             profile: header.profile,
         });
+        tally.is_unbounded = header.is_unbounded;
 
         SweepSummary {
             scenario: header.scenario,
@@ -302,8 +301,7 @@ impl SweepSummary {
     }
 
     /// Returns the exit status of the sweep. A harness error takes precedence, because it makes all other results
-    /// unreliable. A seed without a verdict does not, but prevents a pass. A sweep that
-    /// was stopped before its last seed does not pass.
+    /// unreliable. A seed without a verdict does not, but prevents a pass.
     pub(crate) fn status(&self) -> CommandStatus {
         if self.harness_errors() > 0 {
             return CommandStatus::Harness;
@@ -311,7 +309,6 @@ impl SweepSummary {
 
         match self.tally.verdict() {
             Verdict::Inconclusive if self.tally.no_verdict > 0 => CommandStatus::Harness,
-            Verdict::Pass if self.not_run > 0 => CommandStatus::Inconclusive,
             verdict => verdict.into(),
         }
     }
@@ -319,7 +316,7 @@ impl SweepSummary {
     /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that
     /// did not run.
     pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
-        self.not_run = missing.saturating_add(self.tally.pending_seeds().len() as u64);
+        self.tally.not_run = missing.saturating_add(self.tally.pending_seeds().len() as u64);
         self.differing.sort_unstable();
 
         self.simulated_s = self.simulated.decimal_secs();
@@ -421,7 +418,7 @@ mod tests {
         assert_eq!(summary.hangs, 1);
         assert_eq!(summary.worker_crashes, 1);
         assert_eq!(summary.harness_errors(), 4);
-        assert_eq!(summary.not_run, missing_seeds);
+        assert_eq!(summary.tally.not_run, missing_seeds);
 
         assert_eq!(summary.tally.seeds, 7);
         assert_eq!(summary.violations, 3);

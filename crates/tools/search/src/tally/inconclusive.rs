@@ -125,7 +125,7 @@ impl InconclusiveCause {
         match requirement {
             // Replacing the runs that exceed a budget would discard the most complex ones, which are likeliest to fail.
             CheckerBudget | Evidence(CheckName::ConnectedMajority) => InconclusiveCause::Unknown,
-            Determinism | Reproduction | RoleReported | WitnessSupported => InconclusiveCause::System,
+            Determinism | Reproduction | RoleReported | WitnessSupported | Feature => InconclusiveCause::System,
             SecondLeader | RequiredLeader | Coverage(_) | FaultExercised | FaultEffective => InconclusiveCause::Chance,
             Acknowledgements | LeaderReached | Evidence(_) => InconclusiveCause::Chance,
         }

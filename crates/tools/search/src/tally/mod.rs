@@ -6,6 +6,8 @@
 //!    this rule and the previous one, and a scenario can tolerate more.
 //! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
 //! 5. A seed without a verdict prevents a pass, but does not hide the violation of another seed.
+//! 6. What was asked for and not tested prevents a pass: a requested seed, a listed size of the cluster or, if only time
+//!    limits an adaptive search, its settings. [`SeedTally::describe_missing_evidence`] gives the reason to every report.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
 //! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
@@ -22,6 +24,7 @@ pub use untested::{Untested, describe_uncovered, group_by_reason};
 
 use assessment::summarize_reasons;
 use schism_checks::{CheckName, Verdict};
+use schism_report::terminal_style::pluralize;
 use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome};
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
 use schism_scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
@@ -130,6 +133,11 @@ pub struct SeedTally {
     pub known: u64,
     /// The number of seeds that could not be simulated to their end.
     pub no_verdict: u64,
+    /// The number of requested seeds and replacements that did not run. It is known once the search has ended.
+    pub not_run: u64,
+    /// Whether the search has no last seed, so that the speed of the machine decides how much it tests.
+    #[serde(skip)]
+    pub is_unbounded: bool,
     /// The checks and faults that no seed has tested.
     pub untested: Untested,
     /// The promised property that no seed has exercised yet, if any.
@@ -367,6 +375,9 @@ impl SeedTally {
         if self.seeds == 0 {
             return Some("no seed ran".into());
         }
+        if self.not_run > 0 {
+            return Some(format!("{} did not run", pluralize(self.not_run, "seed")));
+        }
         if self.known > 0 && self.seeds == self.known + self.inconclusive {
             return Some("no seed passed".into());
         }
@@ -378,7 +389,18 @@ impl SeedTally {
             return None;
         }
 
-        if self.rule.adaptive_profile().is_some() && self.untested.lacks_faults() {
+        let profile = self.rule.adaptive_profile()?;
+        if let Some((nodes, problem)) = profile.broken_listed_size() {
+            return Some(format!(
+                "the system lists a cluster of {nodes}, which does not work even without faults: {problem}"
+            ));
+        }
+        if self.is_unbounded
+            && let Some(shortfall) = self.settings.describe_shortfall()
+        {
+            return Some(format!("{shortfall}; raise --time-limit, or pass --seeds"));
+        }
+        if self.untested.lacks_faults() {
             return Some("no seed tested a fault; run more seeds, or exclude fewer kinds".into());
         }
 
@@ -671,6 +693,52 @@ mod tests {
             tally.add_checked(seed, &PropertyTable::default(), &failed, &[]);
         }
         tally.verdict()
+    }
+
+    /// Returns the tally of an adaptive search in which `seeds` have passed.
+    fn adaptive_tally(profile: SystemProfile, seeds: std::ops::Range<u64>) -> SeedTally {
+        let mut tally = SeedTally::new(TallyRule {
+            profile: Some(profile),
+            ..generated(0)
+        });
+        for seed in seeds {
+            add(&mut tally, seed, None);
+        }
+        tally
+    }
+
+    fn profile_with_sizes(sizes: &[u16]) -> SystemProfile {
+        let mut profile = SystemProfile::default();
+        profile.assumptions.nodes = sizes.to_vec();
+        profile
+    }
+
+    #[test]
+    fn size_that_does_not_work_prevents_a_pass_only_if_it_is_listed() {
+        for (lists_sizes, expected) in [(false, Verdict::Pass), (true, Verdict::Inconclusive)] {
+            let profile = SystemProfile {
+                lists_sizes,
+                skipped_sizes: vec![(5, "n5 has exited".into())],
+                ..profile_with_sizes(&[3, 5])
+            };
+            assert_eq!(adaptive_tally(profile, 0..1).verdict(), expected);
+        }
+    }
+
+    #[test]
+    fn unbounded_search_needs_one_whole_block_of_seeds() {
+        for (seeds, expected) in [
+            (0..19, Verdict::Inconclusive),
+            (0..20, Verdict::Pass),
+            (10..39, Verdict::Inconclusive),
+            (10..40, Verdict::Pass),
+        ] {
+            let mut tally = adaptive_tally(profile_with_sizes(&[3]), seeds.clone());
+            assert_eq!(tally.verdict(), Verdict::Pass, "{seeds:?} as the requested seeds");
+
+            tally.is_unbounded = true;
+            assert_eq!(tally.verdict(), expected, "{seeds:?}");
+        }
     }
 
     #[test]

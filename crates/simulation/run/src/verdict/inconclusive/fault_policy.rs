@@ -24,7 +24,7 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
         .any(|fault| fault.origin != Origin::Background && fault.is_tested());
 
     let mut required = relevant.clone();
-    required.retain(|fault| is_required(fault, requirements, is_any_tested));
+    required.retain(|fault| is_required(fault, requirements));
     if let Some(fault) = required_generated_fault(&relevant, requirements) {
         required.push(fault);
     }
@@ -64,12 +64,9 @@ fn required_generated_fault<'a>(faults: &[&'a FaultResult], requirements: &Requi
 }
 
 /// Returns `true` if no other fault can stand in for `fault`.
-fn is_required(fault: &FaultResult, requirements: &Requirements, is_any_tested: bool) -> bool {
+fn is_required(fault: &FaultResult, requirements: &Requirements) -> bool {
     match (fault.origin, fault.cause()) {
         (Origin::Background, _) => false,
-
-        // It depends on the seed which node holds a role when a fault starts.
-        (Origin::Listed, Some(Cause::VacantRole)) => !is_any_tested,
         (Origin::Listed, _) => true,
 
         // The system contradicts its own description, which other seeds would not correct.
@@ -145,7 +142,8 @@ mod tests {
         let rows: &[Row<'_>] = &[
             (&[], &[]),
             (&[(Listed, TESTED)], &[]),
-            // No other fault can stand in for a listed one, unless its role was vacant.
+            // No other fault can stand in for a listed one.
+            (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[FaultExercised]),
             (&[(Listed, TESTED), (Listed, Some(NeverStarted))], &[FaultExercised]),
             (&[(Listed, TESTED), (Listed, Some(NoEffect))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(TooShort))], &[FaultExercised]),
@@ -182,8 +180,6 @@ mod tests {
     fn some_causes_are_exceptions_to_the_rule_for_their_origin() {
         let rows: &[Row<'_>] = &[
             (&[(Background, TESTED), (Generated, Some(Unsupported))], &[]),
-            (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[]),
-            (&[(Listed, Some(VacantRole))], &[FaultExercised]),
             (
                 &[(Generated, TESTED), (Generated, Some(UnreportedLeader))],
                 &[RoleReported],

@@ -40,7 +40,7 @@ pub(crate) enum Cause {
     Leaderless,
     /// The fault affects disks, and the system declares some but never used them.
     UnusedDisk,
-    /// The fault targets a role whose holder did not exist at that time, or was already affected by another fault.
+    /// The fault targets a role, and found no holder.
     VacantRole,
     /// The fault started, but changed nothing.
     NoEffect,

@@ -1,5 +1,6 @@
 //! Determines whether a run is inconclusive. A run is inconclusive if it exercised the system too little for passing
-//! checks to be meaningful.
+//! checks to be meaningful. The rule is that what the user asked for and was not tested never passes. `SeedTally` applies
+//! it to what only many runs can test.
 //!
 //! * `reason`: the kinds of reason.
 //! * `too_few_acks`: too few operations were acknowledged.
@@ -192,6 +193,11 @@ pub(super) fn find_reasons(
     }
     reasons.extend(input.find_missing_responses());
     reasons.extend(fault_policy::unmet_requirements(faults, requirements));
+
+    for (feature, reason) in &input.clients.untested_features {
+        let message = format!("{feature} was not tested: {reason}");
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Feature, message));
+    }
 
     if let Some(reason) = required_leader::check(input).or_else(|| required_leader::check_replay(input)) {
         reasons.push(reason);

@@ -1,20 +1,21 @@
-//! Detects faults that started but had no effect.
+//! Detects faults that had no effect.
 //!
-//! This happens if a fault waits for a disk operation that never occurs, if a probabilistic fault never fires, or if
-//! the fault is redundant, such as a clock offset on a crashed node.
+//! This happens if a fault waits for a disk operation that never occurs, if a probabilistic fault never fires, if no
+//! node holds the targeted role, or if the fault is redundant, such as a clock offset on a crashed node.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
 use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
 use litemap::LiteMap;
 use schism_faults::definition::FaultTiming;
 use schism_faults::effect::{FaultEffect, TargetResolver};
+use schism_faults::executed_schedule::waits_for_roles;
 use schism_faults::schedule::Fault;
 use schism_faults::topology::RoleHolders;
 use schism_sim::sim::{SimulationSpec, SimulatorKind};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId};
 
-/// Returns the status of each fault that started but had no effect, by its index in the schedule.
+/// Returns the status of each fault that had no effect, by its index in the schedule.
 pub(super) fn find(evidence: &FaultEvidence<'_>) -> LiteMap<usize, FaultStatus> {
     let spec = evidence.simulation;
     let output = evidence.output;
@@ -38,6 +39,13 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> LiteMap<usize, FaultStatus> 
             statuses.insert(*index, untested(cause, reason));
         } else if !has_fired(evidence, fault, span) {
             statuses.insert(*index, untested(Cause::NoEffect, "never took effect"));
+        }
+    }
+
+    for (index, fault) in spec.schedule.faults.iter().enumerate() {
+        if waits_for_roles(fault) && !started.contains_key(&index) {
+            let reason = format!("never started, because no node held the role from then on: {fault}");
+            statuses.insert(index, FaultStatus::Untested(Cause::VacantRole, reason));
         }
     }
     statuses
@@ -97,12 +105,10 @@ fn has_message_fault_fired(evidence: &FaultEvidence<'_>, effect: &FaultEffect) -
 }
 
 fn explain_redundancy(fault: &Fault, span: &FaultSpan) -> (Cause, &'static str) {
-    if fault.kind.role().is_none() {
-        (Cause::NoEffect, "had no effect")
-    } else if span.role_holders == RoleHolders::default() {
+    if fault.kind.role().is_some() && span.role_holders == RoleHolders::default() {
         (Cause::VacantRole, "had no effect because no node held the role")
     } else {
-        (Cause::VacantRole, "had no effect")
+        (Cause::NoEffect, "had no effect")
     }
 }
 

@@ -50,13 +50,15 @@ pub enum UnmetRequirement {
     LeaderReached,
     /// A witness served clients, because the system has no witnesses.
     WitnessSupported,
+    /// The system turned out to lack a feature that it was asked to test, such as an operation or durable storage.
+    Feature,
 }
 
 impl UnmetRequirement {
     /// Returns the property that was not checked as a result. `model` is the property of the clients' history.
     pub(crate) fn property(self, model: CheckName) -> CheckName {
         match self {
-            UnmetRequirement::CheckerBudget | UnmetRequirement::Acknowledgements => model,
+            UnmetRequirement::CheckerBudget | UnmetRequirement::Acknowledgements | UnmetRequirement::Feature => model,
             UnmetRequirement::Evidence(check) => check,
             UnmetRequirement::Determinism => CheckName::Determinism,
             _ => CheckName::FaultCoverage,
