@@ -20,7 +20,7 @@ pub use cluster::abbreviation::{abbreviate, abbreviate_fields, describe_event};
 pub use cluster::error::InvalidTimeoutError;
 pub use cluster::event_journal::{EventJournal, HandledEvent, RaftSummary, RejectedChange};
 pub use cluster::lockstep_process::response_timeout;
-pub use cluster::node_program::{NodeProtocol, NodeService};
+pub use cluster::node_program::{NodeProtocol, NodeService, StartError};
 pub use cluster::process_group::{SALT_VAR, SandboxLauncher, set_launcher};
 
 use program_system::ParseProgramError;

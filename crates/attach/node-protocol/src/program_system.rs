@@ -3,7 +3,7 @@
 
 use crate::cluster::NodesCluster;
 use crate::cluster::event_journal::EventJournal;
-use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService};
+use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService, StartError};
 use schism_report::split_command;
 use schism_run::systems::Deployment;
 use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
@@ -109,6 +109,18 @@ pub fn instantiate_with_journal(system: System, settings: &RunSettings, journal:
         name: program.name.clone(),
         cluster,
     }
+}
+
+/// Checks that the program of a lockstep system starts.
+///
+/// # Errors
+/// Returns the reason why it does not, which tells whether the program or the machine is at fault.
+///
+/// # Panics
+/// Panics if `system` is not a lockstep program.
+pub fn diagnose_startup(system: System) -> Result<(), StartError> {
+    let (_, program) = lock(&KNOWN)[system.name()];
+    program.diagnose_startup()
 }
 
 fn parse_service(service: &str) -> Result<NodeService, ParseProgramError> {

@@ -123,6 +123,21 @@ fn redrawing_earns_no_points_without_a_conclusive_pass() {
 }
 
 #[test]
+fn trial_that_never_reaches_its_situation_is_neither_passed_nor_failed() {
+    let course = one_step_course();
+    let scenario = format!("coverage = [\"message_duplicated\"]\n{ONE_SECOND}");
+    fs::write(course.path().join("second.toml"), scenario).unwrap();
+    let class = class_of(&[("ada", ECHO)]);
+
+    let mut command = grade_command(course.path(), class.path());
+    let output = command.args(["--format", "json", "--jobs", "1"]).output().unwrap();
+    let row = &parse_records(&output).trials[0];
+    assert_eq!(row["state"], "inconclusive", "{row}");
+    assert_eq!(row["points"], 0, "{row}");
+    assert_eq!(output.status.code(), Some(exit::INCONCLUSIVE));
+}
+
+#[test]
 fn empty_seed_set_earns_no_points() {
     let course = one_step_course();
     let class = class_of(&[("ada", &wrong_echo())]);
@@ -262,7 +277,10 @@ fn seeds_take_the_varied_settings_in_turn() {
 #[test]
 fn built_in_course_is_graded_outside_the_repository() {
     let class = class_of(&[("ada", ECHO)]);
-    let command = format!("'{}' course grade ada --trial calm", env!("CARGO_BIN_EXE_schism"));
+    let command = format!(
+        "'{}' course grade ada --trial calm --no-sandbox",
+        env!("CARGO_BIN_EXE_schism")
+    );
     let output = paste(&command, class.path());
     assert!(stdout(&output).contains("ada: 0 of 2 points"), "{output:?}");
 }
@@ -378,7 +396,7 @@ fn assert_starter_is_graded(language: &str) -> TempDir {
 
     // The instructions end with the commands that grade the starter, which serves no requests yet.
     let (_, commands) = instructions.split_once("step:\n").expect(&instructions);
-    let output = paste(commands, home.path());
+    let output = paste(&format!("{} --no-sandbox", commands.trim_end()), home.path());
     assert!(stdout(&output).contains("unserved: none of the"), "{output:?}");
 
     // A second `init` is refused, and keeps the edited course.

@@ -1,25 +1,29 @@
-//! Tests that the practice seeds catch each rule of the assignments, in the solutions and in an independent program.
+//! Tests that the practice seeds catch each rule of the assignments, in the solutions and in a second,
+//! model-written solution.
 
-use crate::course::{example_course, grade_records, incorrect_submission, independent_submission, python_files};
+use crate::course::{example_course, grade_records, incorrect_submission, python_files, second_solution};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Returns the replacements for each mutant of the independent program, by step and name.
-fn independent_mutants() -> BTreeMap<String, BTreeMap<String, Vec<[String; 2]>>> {
+/// Returns the replacements for each mutant of the second solution, by step and name.
+fn second_solution_mutants() -> BTreeMap<String, BTreeMap<String, Vec<[String; 2]>>> {
     toml::from_str(include_str!("mutants.toml")).unwrap()
 }
 
-fn python_mutant(step: &str, name: &str) -> TempDir {
+pub(crate) fn python_mutant(step: &str, name: &str) -> TempDir {
     incorrect_submission(&example_course().join(format!("wrong/{step}/{name}.py")))
 }
 
-/// Returns the first row of a step that loses points on the practice seeds.
-fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> {
+/// Returns the first row of a step that fails on the practice seeds.
+pub(crate) fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> {
     let args = [&["--step", step, "--until-failure", "--jobs", "1"], args].concat();
     let rows = grade_records(&example_course(), submission, &args).trials;
-    let mut rows = rows.into_iter().skip_while(|row| row["state"] == "passed");
+    // A bug can also keep an earlier trial from reaching its situation.
+    let mut rows = rows
+        .into_iter()
+        .skip_while(|row| row["state"] == "passed" || row["state"] == "inconclusive");
     let row = rows.next()?;
     assert!(rows.all(|row| row["state"] == "not_run"));
 
@@ -27,6 +31,13 @@ fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> 
     assert_eq!(row["state"], "failed", "{row}");
     assert!(!row["message"].to_string().contains("Error"), "{row}");
     Some(row)
+}
+
+#[track_caller]
+pub(crate) fn assert_passes(submission: &Path, step: &str, trial: &str) {
+    let args = ["--step", step, "--trial", trial, "--jobs", "1"];
+    let row = &grade_records(&example_course(), submission, &args).trials[0];
+    assert_eq!(row["state"], "passed", "{row}");
 }
 
 #[test]
@@ -42,10 +53,7 @@ fn message_names_the_mistake_and_the_solution_passes_the_same_trial() {
         ("snapshots", "slow-follower", "discards_matching_entries", "remain"),
         ("snapshots", "during-snapshot", "removes_entries_first", "survive"),
     ] {
-        assert_eq!(
-            first_failure(&example_course().join("solutions"), step, &["--trial", trial]),
-            None
-        );
+        assert_passes(&example_course().join("solutions"), step, trial);
 
         let row = first_failure(python_mutant(step, mutant).path(), step, &["--trial", trial]).expect(mutant);
         assert!(row["message"].to_string().contains(message), "{row}");
@@ -53,18 +61,12 @@ fn message_names_the_mistake_and_the_solution_passes_the_same_trial() {
 }
 
 #[test]
-fn candidate_must_follow_its_leader_whatever_heartbeats_are_called() {
-    let mutant = python_mutant("elections", "loser_stays_candidate");
-    for file in python_files(mutant.path()) {
-        let source = std::fs::read_to_string(&file).unwrap();
-        let renamed = source
-            .replace("type=\"heartbeat", "type=\"pulse")
-            .replace("on_heartbeat", "on_pulse");
-        std::fs::write(file, renamed).unwrap();
-    }
+fn leader_cannot_hide_which_entries_it_counts() {
+    let submission = second_solution(&[["match_index: byPeer(\"match\"),", ""].map(str::to_owned)]);
 
-    let row = first_failure(mutant.path(), "elections", &[]).unwrap();
-    assert!(row["message"].to_string().contains("had received everything"), "{row}");
+    let row = first_failure(submission.path(), "log", &["--trial", "traffic"]).unwrap();
+    assert_eq!(row["reason"], "reported_state", "{row}");
+    assert!(row["rule"].to_string().contains("`match_index`"), "{row}");
 }
 
 #[test]
@@ -91,7 +93,7 @@ fn deleting_committed_entries_is_a_broken_rule_and_not_a_crash() {
         "const upTo =",
         "if (commit > 0) return truncateAfter(commit - 1); const upTo =",
     ];
-    let submission = independent_submission(&[deletion.map(str::to_owned)]);
+    let submission = second_solution(&[deletion.map(str::to_owned)]);
 
     let row = first_failure(submission.path(), "log", &[]).unwrap();
     assert_eq!(row["reason"], "committed_immutable", "{row}");
@@ -119,7 +121,7 @@ fn evidence_rows(row: &Value, section: usize) -> BTreeMap<String, String> {
 #[test]
 fn run_ends_soon_after_it_exceeds_a_limit() {
     // In a complete run, this program sends more than 200,000 messages.
-    let submission = independent_submission(&independent_mutants()["elections"]["frequent_heartbeats"]);
+    let submission = second_solution(&second_solution_mutants()["elections"]["frequent_heartbeats"]);
     let row = first_failure(submission.path(), "elections", &[]).unwrap();
 
     let count = row["message"]
@@ -135,7 +137,7 @@ fn run_ends_soon_after_it_exceeds_a_limit() {
 #[ignore = "takes ten minutes"]
 fn every_mutant_loses_points_on_practice_seeds() {
     let mut missed = Vec::new();
-    for (step, mutants) in independent_mutants() {
+    for (step, mutants) in second_solution_mutants() {
         for file in python_files(&example_course().join("wrong").join(&step)) {
             let submission = incorrect_submission(&file);
             if first_failure(submission.path(), &step, &[]).is_none() {
@@ -144,7 +146,7 @@ fn every_mutant_loses_points_on_practice_seeds() {
         }
 
         for (name, edits) in mutants {
-            let submission = independent_submission(&edits);
+            let submission = second_solution(&edits);
             if first_failure(submission.path(), &step, &[]).is_none() {
                 missed.push(name);
             }

@@ -6,7 +6,8 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 
 use crate::course::{
-    ECHO, ONE_SECOND, PYTHON_MANIFEST, Records, grade_command, grade_records, one_step_course, parse_records, submit,
+    ECHO, ONE_SECOND, PYTHON_MANIFEST, Records, default_grade_command, grade_records, one_step_course, parse_records,
+    submit,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -27,8 +28,6 @@ fn salt(number: u32) -> String {
 struct ClassFixture {
     dir: TempDir,
     course: TempDir,
-    /// A PATH directory without the namespace tools, which disables the sandbox.
-    python_only_path: TempDir,
 }
 
 impl ClassFixture {
@@ -38,33 +37,22 @@ impl ClassFixture {
             submit(dir.path(), student, &[PYTHON_MANIFEST, ("node.py", program)]);
         }
 
-        let output = Command::new("python3")
-            .args(["-c", "import sys; print(sys.executable)"])
-            .output()
-            .unwrap();
-        let python = String::from_utf8(output.stdout).unwrap();
-        let python_only_path = tempfile::tempdir().unwrap();
-        symlink(python.trim(), python_only_path.path().join("python3")).unwrap();
-
         ClassFixture {
             dir,
             course: one_step_course(),
-            python_only_path,
         }
     }
 
     fn grade(&self, subdir: &str, in_sandbox: bool, extra_args: &[&str]) -> Output {
-        let mut command = grade_command(self.course.path(), &self.dir.path().join(subdir));
+        let mut command = default_grade_command(self.course.path(), &self.dir.path().join(subdir));
         command.args(["--jobs", "1", "--format", "json"]).args(extra_args);
         if !in_sandbox {
-            command.env("PATH", self.python_only_path.path());
+            command.arg("--no-sandbox");
         }
         let output = command.output().unwrap();
 
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(stderr.contains("without a sandbox"), !in_sandbox, "{stderr}");
         let trials = parse_records(&output).trials;
-        assert!(!trials.is_empty(), "{trials:?}");
+        assert!(!trials.is_empty(), "{output:?}");
         assert!(
             trials.iter().all(|trial| trial["sandboxed"] == in_sandbox),
             "{trials:?}"
@@ -121,11 +109,8 @@ fn salt_is_not_in_any_environment_or_open_file() {
     // The spy searches other processes for the salt, and prints "found" with the results.
     let salt = salt(2);
     for by_variable in [true, false] {
-        let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
-        // With only Python on the path, the grader cannot create a sandbox.
-        command
-            .args(["--format", "json"])
-            .env("PATH", class.python_only_path.path());
+        let mut command = default_grade_command(class.course.path(), &class.dir.path().join("spy"));
+        command.args(["--no-sandbox", "--format", "json"]);
         if by_variable {
             command.env("SCHISM_COURSE_SALT", &salt);
         } else {
@@ -328,8 +313,11 @@ fn malicious_submissions_do_not_affect_other_grades() {
         let trials = parse_records(&class.grade("", in_sandbox, &[])).trials;
         let states: Vec<_> = trials.iter().map(|trial| trial["state"].as_str().unwrap()).collect();
         // The rows are in the order of the students above. `kills` kills its parent, which a sandbox hides from it.
-        let kills_state = if in_sandbox { "passed" } else { "grader_ended" };
-        assert_eq!(states, ["failed", "passed", "failed", kills_state], "{trials:?}");
+        let mut expected = vec!["failed", "passed", "failed"];
+        if in_sandbox {
+            expected.push("passed");
+        }
+        assert_eq!(states, expected, "{trials:?}");
         let floods_message = trials[0]["message"].as_str().unwrap();
         assert!(floods_message.contains("more than 64 MiB"), "{floods_message}");
     }
@@ -411,11 +399,35 @@ fn interpreter_on_the_path_may_be_below_tmp() {
 
     let class = ClassFixture::new(&[("ada", &(PROBES_VIRTUAL_ENVIRONMENT.to_owned() + ECHO))]);
     let path = format!("/tmp:{}/bin:{}", venv.display(), std::env::var("PATH").unwrap());
-    let mut command = grade_command(class.course.path(), class.dir.path());
+    let mut command = default_grade_command(class.course.path(), class.dir.path());
     command.args(["--format", "json"]).env("PATH", path);
 
     let trials = parse_records(&command.output().unwrap()).trials;
     assert_eq!(trials[0]["state"], "passed", "{trials:?}");
+}
+
+/// Root of such a namespace gets full marks if it is another user outside, and otherwise no sandbox.
+#[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
+fn doctor_and_grader_agree_in_a_namespace_with_one_user_id() {
+    let class = ClassFixture::new(&[("good", ECHO)]);
+    let schism = || {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", env!("CARGO_BIN_EXE_schism")]);
+        command
+    };
+
+    let doctor = schism().args(["doctor", "grader"]).output().unwrap();
+    let mut grade = schism();
+    grade.args(["course", "grade"]).arg(class.dir.path());
+    let graded = grade.arg("--course").arg(class.course.path()).output().unwrap();
+
+    let expected = if doctor.status.success() {
+        crate::exit::OK
+    } else {
+        crate::exit::HARNESS
+    };
+    assert_eq!(graded.status.code(), Some(expected), "{graded:?}");
 }
 
 /// The instructor may pass the salt through an open file descriptor.
@@ -447,8 +459,7 @@ fn program_inherits_only_the_standard_streams() {
             .env("SALT", &file)
             .env_remove("SCHISM_COURSE_SALT");
         if !in_sandbox {
-            // With only Python on the path, the grader cannot create a sandbox.
-            command.env("PATH", class.python_only_path.path());
+            command.arg("--no-sandbox");
         }
 
         let trials = parse_records(&command.output().unwrap()).trials;

@@ -64,7 +64,7 @@ impl Feature {
             ],
             Feature::DataDir => &[Linux, UtilLinux, Namespaces, Mounts, Fuse],
             Feature::Real => &[Linux, UtilLinux, Iproute2, Namespaces, Mounts, Proc, Tun],
-            Feature::Grader => &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin],
+            Feature::Grader => &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin, UserIds],
         }
     }
 }
@@ -80,6 +80,7 @@ enum Requirement {
     Mounts,
     Proc,
     SysAdmin,
+    UserIds,
     Personality,
     Ptrace,
     PidfdGetfd,
@@ -98,6 +99,7 @@ impl Requirement {
             Mounts => "mounts in a user namespace",
             Proc => "a new mount of /proc",
             SysAdmin => "CAP_SYS_ADMIN for root",
+            UserIds => "all user IDs for root",
             Personality => "personality(ADDR_NO_RANDOMIZE)",
             Ptrace => "ptrace",
             PidfdGetfd => "pidfd_getfd",
@@ -126,7 +128,7 @@ impl Requirement {
             Namespaces if is_namespace_limit_zero() => &[LIMIT],
             Ptrace if yama_restricts_ptrace() => &["sudo sysctl kernel.yama.ptrace_scope=1"],
             Namespaces | Mounts | Proc | Personality | Ptrace | PidfdGetfd => &[FILTER],
-            SysAdmin => &["Run schism as another user."],
+            SysAdmin | UserIds => &["Run schism as another user."],
             Fuse => &["sudo modprobe fuse; sudo chmod 666 /dev/fuse"],
             Tun => &["sudo modprobe tun; sudo chmod 666 /dev/net/tun"],
         }
@@ -145,6 +147,7 @@ impl Requirement {
             Mounts => &[APPARMOR],
             Proc => &["--security-opt systempaths=unconfined"],
             SysAdmin => &[SYS_ADMIN],
+            UserIds => &["--user 1000"],
             Ptrace if yama_restricts_ptrace() => &["--cap-add SYS_PTRACE"],
             Personality | Ptrace | PidfdGetfd => &[SECCOMP],
             Fuse => &["--device /dev/fuse"],
@@ -344,13 +347,25 @@ fn check(requirement: Requirement) -> Status {
         Proc if is_proc_masked() => Status::Missing("other mounts cover parts of /proc".into()),
         Proc => Status::NotChecked("needs mounts".into()),
         SysAdmin if geteuid().is_root() => unshare("--ipc"), // Root grades without a user namespace.
-        SysAdmin | Linux => Status::Met,
+        UserIds if geteuid().is_root() => check_user_ids(),
+        SysAdmin | UserIds | Linux => Status::Met,
         // The first call returns the previous personality, which the second restores.
         Personality => status(personality::set(Persona::ADDR_NO_RANDOMIZE).and_then(personality::set)),
         Ptrace => check_ptrace(),
         PidfdGetfd => status(pidfd_open(getpid(), PidfdFlags::empty()).and_then(copy_stdin)),
         Fuse => open("/dev/fuse"),
         Tun => open("/dev/net/tun"),
+    }
+}
+
+/// The machine's root gives each graded process a user ID of its own. The root of another user's namespace need not.
+#[cfg(target_os = "linux")]
+fn check_user_ids() -> Status {
+    let map = read("/proc/self/uid_map");
+    let first_range: Vec<u32> = map.split_whitespace().map_while(|id| id.parse().ok()).collect();
+    match first_range[..] {
+        [0, 0, count, ..] if count < u32::MAX => Status::Missing(format!("this user namespace has only {count}")),
+        _ => Status::Met,
     }
 }
 

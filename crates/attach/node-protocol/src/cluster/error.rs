@@ -8,6 +8,9 @@ use schism_linux::ProcessError;
 use std::time::Duration;
 use std::{fmt, io};
 
+/// The error code for a file that is not a program for this machine: `ERROR_BAD_EXE_FORMAT` or `ENOEXEC`.
+const NOT_AN_EXECUTABLE: i32 = if cfg!(windows) { 193 } else { 8 };
+
 /// The reason why a node process can no longer be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeError {
@@ -31,6 +34,10 @@ pub(crate) enum EnvironmentError {
     NotFound { program: String },
     #[error("cannot start `{command}`: {error}")]
     Spawn { command: String, error: io::Error },
+    #[error("the process was killed from outside its sandbox; the machine may have run out of memory")]
+    Killed,
+    #[error("the interpreter does not run even an empty program: `{command}` {exit}")]
+    BrokenInterpreter { command: String, exit: ProcessExit },
     #[error("cannot set up the pipe to a node: {0}")]
     Pipe(io::Error),
     #[error("`{command}` cannot start: {error}{}", simulation_advice(error))]
@@ -55,6 +62,19 @@ pub(crate) enum EnvironmentError {
         .timeout.as_secs()
     )]
     Timeout { event: EventExcerpt, timeout: Duration },
+}
+
+impl EnvironmentError {
+    /// Returns whether a lockstep program, or the command that names it, has kept itself from starting.
+    pub(crate) fn is_caused_by_program(&self) -> bool {
+        match self {
+            EnvironmentError::NotFound { .. } | EnvironmentError::ExitAtStartup { .. } => true,
+            EnvironmentError::Spawn { error, .. } => {
+                error.kind() == io::ErrorKind::PermissionDenied || error.raw_os_error() == Some(NOT_AN_EXECUTABLE)
+            }
+            _ => false,
+        }
+    }
 }
 
 fn simulation_advice(error: &ProcessError) -> &'static str {
@@ -100,6 +120,11 @@ pub(crate) enum ProgramError {
     EndlessSelfSends { message_type: String },
     #[error("saved {saved} bytes, but its disk holds only {limit}; remove obsolete data")]
     DiskFull { saved: u64, limit: u64 },
+    #[error(
+        "sent requests as leader with more than {max} combinations of type and fields, so that its heartbeats cannot \
+         be recognized; put `heartbeat` or `append` in their type"
+    )]
+    TooManyForms { max: usize },
     #[error("reported invalid Raft state: {0}")]
     InvalidReport(#[from] ReportError),
 

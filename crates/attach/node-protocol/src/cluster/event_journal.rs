@@ -70,6 +70,7 @@ pub struct HandledEvent {
 struct NodeJournal {
     events: VecDeque<HandledEvent>,
     bytes: usize,
+    has_timed_out: bool,
 }
 
 /// The latest events of each node in one run. Clones share them.
@@ -84,6 +85,16 @@ impl EventJournal {
             .into_iter()
             .map(|(node, journal)| (node, journal.events.into()))
             .collect()
+    }
+
+    /// Returns whether a process has not responded in time. Any other reason to abort a run lies with the machine.
+    pub fn has_timeout(&self) -> bool {
+        lock(&self.0).values().any(|journal| journal.has_timed_out)
+    }
+
+    /// Records that a process of `host` has not responded in time.
+    pub(super) fn record_timeout(&self, host: &Host) {
+        lock(&self.0).entry(host.id()).or_default().has_timed_out = true;
     }
 
     /// Adds an event that `host` is about to handle.

@@ -6,16 +6,17 @@ use super::error::{EnvironmentError, NodeError, ProgramError};
 use super::event_journal::HandledEvent;
 use super::lockstep_process::{LockstepChild, format_event};
 use super::message_router::Mailbox;
+use super::message_router::learned_kinds::{MAX_LEADER_FORMS, MessageForm};
 use super::node_storage::{NodeStorage, StorageError};
 use super::node_timers::NodeTimers;
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
-use super::timeout_replay::{LiveProcess, Situation, StaleMessage, TimeoutReplay};
+use super::timeout_replay::{LeaderMessage, LiveProcess, Situation, TimeoutReplay};
 use schism_sim::executor::host_task::RESTART_DELAY;
 use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_sim::network::sim_network::MessageMeta;
-use schism_trace::{EventKind, HostId, KeyScope, Role};
+use schism_trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,6 +88,9 @@ pub(crate) async fn run(cluster: Arc<SharedState>, host: Host, first_process: Re
                 std::future::pending::<()>().await;
             }
             StopReason::Process(NodeError::Environment(error)) => {
+                if let (EnvironmentError::Timeout { .. }, Some(journal)) = (&error, &cluster.journal) {
+                    journal.record_timeout(&host);
+                }
                 cluster.abort(format!("{}: {error}", host.name()));
                 std::future::pending::<()>().await;
             }
@@ -223,6 +227,7 @@ impl RunningNode<'_> {
         let stale = meta.as_ref().and_then(|meta| self.as_stale(meta.from, envelope));
         let role = stale.as_ref().and_then(|_| self.raft.role.clone());
         let timers_set = self.timers.set_count();
+        let old_vote = self.raft.vote();
 
         let event = self.format_event("message", &json_members(envelope));
         self.handle(&event, meta.as_ref(), None).await?;
@@ -237,18 +242,71 @@ impl RunningNode<'_> {
             };
             self.measure_timeout(&stale, situation).map_err(NodeError::from)?;
         }
+
+        if self.cluster.requires_raft_state
+            && let Some(meta) = &meta
+        {
+            self.learn_vote_request(meta.from, envelope, old_vote);
+            self.learn_heartbeat(meta, envelope)?;
+        }
+        Ok(())
+    }
+
+    /// Notes the form of the message that the node has just handled, if it has won its sender the node's vote.
+    fn learn_vote_request(&self, from: HostId, envelope: &Envelope, old_vote: (u64, Option<HostId>)) {
+        let has_won_vote = self.raft.vote() != old_vote && self.raft.vote() == (self.term, Some(from));
+        // Some programs record the leader that they follow as their vote.
+        if has_won_vote && !self.cluster.has_led(from, self.term) {
+            let mut learned = lock(&self.cluster.router.learned_kinds);
+            learned.vote_requests.insert(MessageForm::of(envelope));
+        }
+    }
+
+    /// Measures whether the message that the node has just handled is a heartbeat, if it is the first of its form that
+    /// a follower has received from its leader.
+    fn learn_heartbeat(&self, meta: &MessageMeta, envelope: &Envelope) -> Result<(), NodeError> {
+        let is_from_own_leader = envelope.leader_term == Some(self.term);
+        let is_follower = self.raft.parsed_role() == Some(Role::Follower);
+        let is_known = match meta.class {
+            MessageKind::AppendEntries | MessageKind::Heartbeat => true,
+            MessageKind::InstallSnapshot => {
+                let logs = lock(&self.cluster.raft_logs);
+                logs.get(&meta.from).is_some_and(|log| log.has_snapshot())
+            }
+            _ => false,
+        };
+        if is_known || !is_from_own_leader || !is_follower || !self.timeout_replay.has_all_events() {
+            return Ok(());
+        }
+
+        let form = MessageForm::of(envelope);
+        let mut learned = lock(&self.cluster.router.learned_kinds);
+        if learned.is_heartbeat.contains_key(&form) {
+            return Ok(());
+        }
+        if learned.is_heartbeat.len() == MAX_LEADER_FORMS {
+            return Err(ProgramError::TooManyForms { max: MAX_LEADER_FORMS }.into());
+        }
+
+        let message = LeaderMessage {
+            envelope,
+            leader: meta.from,
+            leader_term: self.term,
+        };
+        let prevented_timeout = self.timeout_replay.measure(&self.live_process(), &message)?;
+        learned.is_heartbeat.insert(form, prevented_timeout.is_some());
         Ok(())
     }
 
     /// Returns the message if it comes from the leader of an earlier term, and the scenario checks the reaction to it.
-    fn as_stale<'a>(&self, from: HostId, envelope: &'a Envelope) -> Option<StaleMessage<'a>> {
+    fn as_stale<'a>(&self, from: HostId, envelope: &'a Envelope) -> Option<LeaderMessage<'a>> {
         let leader_term = envelope.leader_term?;
         // If the sender has been elected again, the node does hear from its current leader.
         if !self.cluster.requires_raft_state || leader_term >= self.term || self.cluster.has_led(from, self.term) {
             return None;
         }
 
-        Some(StaleMessage {
+        Some(LeaderMessage {
             envelope,
             leader: from,
             leader_term,
@@ -256,25 +314,28 @@ impl RunningNode<'_> {
     }
 
     /// Records in the trace if the message that the node has just handled keeps it from timing out.
-    fn measure_timeout(&mut self, message: &StaleMessage, situation: Situation) -> Result<(), EnvironmentError> {
+    fn measure_timeout(&mut self, message: &LeaderMessage, situation: Situation) -> Result<(), EnvironmentError> {
         // A node that has adopted the sender's term breaks another rule.
         let is_still_stale = message.leader_term < self.term;
         if !is_still_stale || !self.raft.may_campaign() || !self.timeout_replay.claim(situation) {
             return Ok(());
         }
 
+        if let Some(event) = self.timeout_replay.measure(&self.live_process(), message)? {
+            self.host.record(event);
+        }
+        Ok(())
+    }
+
+    fn live_process(&self) -> LiveProcess<'_> {
         let self_messages = self.mailbox.local_messages();
-        let live = LiveProcess {
+        LiveProcess {
             cluster: self.cluster,
             host: self.host,
             term: self.term,
             timers: &self.timers,
             self_messages: self_messages.iter().map(|envelope| json_members(envelope)).collect(),
-        };
-        if let Some(event) = self.timeout_replay.measure(&live, message)? {
-            self.host.record(event);
         }
-        Ok(())
     }
 
     /// Sends an event to the process and performs the resulting actions in order. `meta` identifies a message that has
@@ -385,6 +446,7 @@ impl RunningNode<'_> {
             node,
             node_by_name: &|name| cluster.router.node_by_name(name),
             leader_of: &|term| lock(&cluster.leaders).get(&term)?.first().copied(),
+            requires_progress: cluster.requires_raft_state && cluster.deployment.nodes().count() > 1,
         };
         let applied = self
             .raft

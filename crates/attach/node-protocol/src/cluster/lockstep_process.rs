@@ -137,6 +137,12 @@ impl LockstepChild {
                 timeout: self.timeout,
             }));
         }
+        #[cfg(unix)]
+        if let Err(ProgramError::Exit(ProcessExit { status: Ok(status), .. })) = &output
+            && super::process_group::was_killed_from_outside(*status)
+        {
+            return Err(EnvironmentError::Killed.into());
+        }
         output.map_err(NodeError::Program)
     }
 
@@ -259,6 +265,33 @@ pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), Environm
         });
     }
     Ok(())
+}
+
+/// Checks that `program` can run an empty program, if it is the interpreter of one of the libraries' languages.
+///
+/// # Errors
+/// Returns an error if the interpreter is missing or fails.
+pub(crate) fn check_interpreter(program: &str) -> Result<(), EnvironmentError> {
+    let arguments: &[&str] = match program {
+        "python3" | "python" | "py" => &["-c", "0"],
+        "node" => &["-e", "0"],
+        "java" => &["-version"],
+        _ => return Ok(()),
+    };
+    let mut argv = vec![program.to_owned()];
+    argv.extend(arguments.iter().map(ToString::to_string));
+
+    let (mut group, pipes) = ProcessGroup::spawn(&argv, "n1")?;
+    let stderr = StderrCapture::new(pipes.stderr);
+    exits_within(&mut group, STARTUP_TIMEOUT);
+    let status = group.terminate();
+    if status.as_ref().is_ok_and(|status| status.success()) {
+        return Ok(());
+    }
+    Err(EnvironmentError::BrokenInterpreter {
+        command: argv.join(" "),
+        exit: stderr.describe_exit(status, "its start", STARTUP_TIMEOUT),
+    })
 }
 
 fn closes_without_output(stdout: &mut InterruptiblePipe<ChildStdout>, timeout: Duration) -> bool {

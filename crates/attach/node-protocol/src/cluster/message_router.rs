@@ -1,8 +1,11 @@
 //! Message delivery: the mailbox of each node and the pending requests of the clients.
 
+pub(crate) mod learned_kinds;
+
 use super::maelstrom_services::{BuiltinServices, is_service};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
+use learned_kinds::LearnedKinds;
 use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess, current_host, lock};
 use schism_sim::network::link_model::DeliveryPolicy;
@@ -101,6 +104,8 @@ pub(crate) struct MessageRouter {
     /// Client requests by client name and message ID.
     requests: Mutex<BTreeMap<(String, u64), PendingRequest>>,
     services: Mutex<BuiltinServices>,
+    /// What the messages of a Raft program have turned out to be.
+    pub learned_kinds: Mutex<LearnedKinds>,
 }
 
 /// The payload of a message on a simulated link.

@@ -160,4 +160,31 @@ impl NodeProgram {
         };
         result.map_err(|error| SystemError::StartFailed(error.to_string()))
     }
+
+    /// Checks that a lockstep program starts, and finds out what is at fault if it does not.
+    pub(crate) fn diagnose_startup(&self) -> Result<(), StartError> {
+        assert!(self.protocol == NodeProtocol::Lockstep);
+        let Err(error) = lockstep_process::check_startup(&self.argv, &format!("{INIT_EVENT}\n")) else {
+            return Ok(());
+        };
+
+        if !error.is_caused_by_program() {
+            return Err(StartError::Machine(error.to_string()));
+        }
+        match lockstep_process::check_interpreter(&self.argv[0]) {
+            Ok(()) => Err(StartError::Program(error.to_string())),
+            Err(error) => Err(StartError::Machine(error.to_string())),
+        }
+    }
+}
+
+/// The reason why a program does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The program does not exist, or exits at once.
+    #[error("{0}")]
+    Program(String),
+    /// The machine cannot start a process, or lacks a working interpreter.
+    #[error("{0}")]
+    Machine(String),
 }

@@ -3,9 +3,10 @@
 use super::SharedState;
 use super::error::ProgramError;
 use super::maelstrom_services::is_service;
+use super::message_router::learned_kinds::{MessageForm, carries_term};
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
-use schism_sim::host::{Host, SimStateAccess};
+use schism_sim::host::{Host, SimStateAccess, lock};
 use schism_sim::network::sim_network::MessageMeta;
 use schism_trace::{HostId, MessageId, MessageKind};
 
@@ -38,10 +39,10 @@ impl Outbox<'_> {
         if dest == router.node_name(self.host.id()) {
             self.mailbox.push_local(envelope);
         } else if let Some(node) = router.node_by_name(dest) {
-            self.send_to_peer(node, envelope, cause);
+            self.send_to_peer(node, envelope, meta);
         } else if is_service(dest) {
             // The built-in services run on no node.
-            self.send_to_peer(HostId::WORLD, envelope, cause);
+            self.send_to_peer(HostId::WORLD, envelope, meta);
         } else if dest == "schism" {
             // The response to `init` has no receiver and can be dropped.
         } else if let Some(client) = router.client_host(dest) {
@@ -78,13 +79,16 @@ impl Outbox<'_> {
     }
 
     /// Sends a message to another node or to a service.
-    fn send_to_peer(&self, to: HostId, mut envelope: Envelope, cause: Option<MessageId>) {
-        let is_response = envelope.header.in_reply_to.is_some() || cause.is_some_and(|cause| cause.host == to);
+    fn send_to_peer(&self, to: HostId, mut envelope: Envelope, meta: Option<&MessageMeta>) {
+        let cause = meta.map(|meta| meta.message);
+        let request = meta.filter(|meta| meta.message.host == to);
+        let is_response = envelope.header.in_reply_to.is_some() || request.is_some();
         if self.is_leader && !is_response {
             envelope.leader_term = Some(self.term);
         }
 
-        let class = infer_message_kind(&envelope.header);
+        let named = infer_message_kind(&envelope.header);
+        let class = self.learned_kind(&envelope, named, request).unwrap_or(named);
         let outgoing = OutgoingEnvelope {
             envelope,
             class,
@@ -95,6 +99,36 @@ impl Outbox<'_> {
         self.cluster
             .router
             .send(self.host.sim_state(), self.host.id(), to, outgoing);
+    }
+
+    /// Returns the kind that a Raft program's message has by its effect, unless it is `named` accordingly. `request` is
+    /// the message to which it responds, if any.
+    fn learned_kind(
+        &self,
+        envelope: &Envelope,
+        named: MessageKind,
+        request: Option<&MessageMeta>,
+    ) -> Option<MessageKind> {
+        use MessageKind::{AppendEntries, Heartbeat, Vote, VoteReply};
+
+        if !self.cluster.requires_raft_state {
+            return None;
+        }
+        if let Some(request) = request {
+            let is_misnamed = request.class == Vote && !matches!(named, Vote | VoteReply);
+            return (is_misnamed && carries_term(envelope, self.term)).then_some(VoteReply);
+        }
+        if self.is_leader && matches!(named, AppendEntries | Heartbeat) {
+            return None;
+        }
+
+        let form = MessageForm::of(envelope);
+        let learned = lock(&self.cluster.router.learned_kinds);
+        if self.is_leader {
+            learned.is_heartbeat.get(&form)?.then_some(Heartbeat)
+        } else {
+            learned.vote_requests.contains(&form).then_some(Vote)
+        }
     }
 
     fn send_to_client(&self, to: HostId, envelope: Envelope, cause: Option<MessageId>) {

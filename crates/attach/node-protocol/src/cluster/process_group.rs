@@ -53,6 +53,14 @@ pub fn set_launcher(launcher: SandboxLauncher) {
     LAUNCHER.get_or_init(|| launcher);
 }
 
+/// Returns whether a process with this status was killed from outside its sandbox. The first process of a PID namespace
+/// receives no signal from within.
+#[cfg(unix)]
+pub(crate) fn was_killed_from_outside(status: ExitStatus) -> bool {
+    let signal = std::os::unix::process::ExitStatusExt::signal(&status);
+    LAUNCHER.get().is_some() && signal == Some(rustix::process::Signal::KILL.as_raw())
+}
+
 /// Returns the command that runs `argv` as `node`, behind the arguments `prefix` of a launcher.
 fn node_command(prefix: &[String], argv: &[String], node: &str) -> Command {
     // Resolving an interpreter runs it without the launcher, so a path into a submission must not be resolved.

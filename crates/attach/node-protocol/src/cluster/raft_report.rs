@@ -6,7 +6,6 @@ use super::abbreviation::abbreviate;
 use super::event_journal::{RaftSummary, RejectedChange};
 use schism_checks::CheckName;
 use schism_trace::{EventKind, HostId, KeyScope, LogPosition, Role};
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -43,6 +42,8 @@ pub(crate) enum ReportError {
     InvalidSnapshot { index: u64, term: u64 },
     #[error("`snapshot_index` went from {old} back to {new}, so an older snapshot has replaced a newer one")]
     OlderSnapshot { old: u64, new: u64 },
+    #[error("it committed index {commit_index} as leader, without `next_index` and `match_index` for any follower")]
+    MissingProgress { commit_index: u64 },
 }
 
 impl ReportError {
@@ -56,6 +57,10 @@ impl ReportError {
             ReportError::OlderSnapshot { .. } => (
                 CheckName::Monotonic,
                 "a snapshot never takes a node back to an earlier state (Raft paper, figures 2 and 13)",
+            ),
+            ReportError::MissingProgress { .. } => (
+                CheckName::ReportedState,
+                "a leader with a log reports `next_index` and `match_index`, which show the entries that it counts",
             ),
             _ => return None,
         };
@@ -84,9 +89,6 @@ pub(crate) struct RaftReport {
     commit_index: Option<u64>,
     next_index: Option<BTreeMap<String, u64>>,
     match_index: Option<BTreeMap<String, u64>>,
-    /// Earlier versions of the libraries send the name of a timer, which is ignored.
-    #[serde(rename = "election_timer")]
-    _election_timer: Option<IgnoredAny>,
 }
 
 impl RaftReport {
@@ -133,6 +135,9 @@ pub(crate) struct ReportContext<'a> {
     pub node_by_name: &'a dyn Fn(&str) -> Option<HostId>,
     /// Returns the leader of a term, if one has been elected.
     pub leader_of: &'a dyn Fn(u64) -> Option<HostId>,
+    /// Whether a leader must report the indices of its followers. Without them, counting a wrong acknowledgement shows
+    /// only in the rare run in which it commits an entry.
+    pub requires_progress: bool,
 }
 
 impl ReportContext<'_> {
@@ -170,6 +175,10 @@ pub(crate) struct ReportedLog {
 }
 
 impl ReportedLog {
+    pub(crate) fn has_snapshot(&self) -> bool {
+        self.snapshot.index > 0
+    }
+
     fn last_index(&self) -> u64 {
         self.snapshot.index + self.entries.len() as u64
     }
@@ -439,6 +448,13 @@ impl ReportedState {
         self.update_commit_index(&report, log)?;
         self.update_progress(report, context, events)?;
 
+        let has_committed_as_leader = self.is_leader() && self.commit_index > old_commit;
+        if context.requires_progress && has_committed_as_leader && self.progress.is_empty() {
+            return Err(ReportError::MissingProgress {
+                commit_index: self.commit_index,
+            });
+        }
+
         if self.commit_index != old_commit
             && let Some(upto) = log.position(self.commit_index, context)
         {
@@ -472,6 +488,11 @@ impl ReportedState {
             candidate: self.voted_for.unwrap_or(HostId::WORLD),
             committed: self.is_leader() && self.voted_for == Some(node),
         }
+    }
+
+    /// Returns the term, and the node's vote in it.
+    pub(crate) fn vote(&self) -> (u64, Option<HostId>) {
+        (self.term, self.voted_for)
     }
 
     /// Returns the role, or `None` before the first report.
@@ -590,6 +611,7 @@ mod tests {
             node: HostId(1),
             node_by_name: &node_by_name,
             leader_of: &|_| None,
+            requires_progress: true,
         };
 
         let mut log = ReportedLog::default();
@@ -632,7 +654,6 @@ mod tests {
         // 2.
         for (report, expected) in [
             (START, ""),
-            (r#"{"election_timer":"election"}"#, ""),
             // A vote is summarized as term/candidate. The role is recorded again in each term.
             (r#"{"term":3,"voted_for":"n2"}"#, "vote 3/2, Follower"),
             // Entry 2 is unchanged, and entry 3 is replaced.
@@ -706,6 +727,7 @@ mod tests {
             (r#"{"log_from":5,"log":[]}"#, "must be from 1 to 4"),
             (r#"{"commit_index":4}"#, "the log ends at index 3"),
             (r#"{"snapshot_index":2}"#, "`snapshot_term` 0"),
+            (r#"{"role":"leader","commit_index":3}"#, "without `next_index`"),
         ] {
             let error = error_message(&[&[START, report]]);
             assert!(error.contains(expected), "{report}: {error}");

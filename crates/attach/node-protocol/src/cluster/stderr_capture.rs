@@ -49,7 +49,7 @@ fn truncate(line: &str) -> String {
 /// The unexpected exit of a node process. Its message is platform-independent where possible.
 #[derive(Debug, thiserror::Error)]
 pub(crate) struct ProcessExit {
-    status: io::Result<ExitStatus>,
+    pub status: io::Result<ExitStatus>,
     /// The time or the event at which the process exited.
     at: String,
     stderr_tail: Vec<String>,

@@ -1,4 +1,5 @@
-//! Measures whether a message from the leader of an earlier term restarts a node's election timer.
+//! Measures whether a leader's message restarts a node's election timer. One from the current leader that does so is a
+//! heartbeat, and one from the leader of an earlier term must not.
 //!
 //! A run rarely shows that: the stale leader steps down at the first response, and the current one restarts the timer
 //! anyway. Nor do the `timer` actions, because a program may compare a deadline at each tick, give each timer a new
@@ -35,8 +36,8 @@ const MAX_EVENT_BYTES: usize = 16 << 20;
 /// The maximum number of events that a process receives after the replay.
 const MAX_ISOLATED_EVENTS: u64 = 50_000;
 
-/// A message from the leader of an earlier term, which a follower or candidate has just handled.
-pub(super) struct StaleMessage<'a> {
+/// A message from a leader, which a follower or candidate has just handled.
+pub(super) struct LeaderMessage<'a> {
     pub envelope: &'a Envelope,
     pub leader: HostId,
     pub leader_term: u64,
@@ -77,9 +78,14 @@ impl TimeoutReplay {
         }
     }
 
+    /// Returns whether the process can still be replayed.
+    pub(super) fn has_all_events(&self) -> bool {
+        self.bytes <= MAX_EVENT_BYTES
+    }
+
     /// Returns whether `situation` should be measured now, and if so, counts it as measured.
     pub(super) fn claim(&mut self, situation: Situation) -> bool {
-        let is_within_limits = self.bytes <= MAX_EVENT_BYTES && self.measured.len() < MAX_MEASUREMENTS;
+        let is_within_limits = self.has_all_events() && self.measured.len() < MAX_MEASUREMENTS;
         is_within_limits && self.measured.insert(situation)
     }
 
@@ -90,10 +96,10 @@ impl TimeoutReplay {
     pub(super) fn measure(
         &self,
         live: &LiveProcess,
-        message: &StaleMessage,
+        message: &LeaderMessage,
     ) -> Result<Option<EventKind>, EnvironmentError> {
-        assert!(self.bytes <= MAX_EVENT_BYTES, "all events are needed for a replay");
-        assert!(message.leader_term < live.term, "the message must be stale");
+        assert!(self.has_all_events(), "all events are needed for a replay");
+        assert!(message.leader_term <= live.term, "the node must know the leader's term");
 
         match self.compare(live, message) {
             Ok(event) => Ok(event),
@@ -103,7 +109,7 @@ impl TimeoutReplay {
         }
     }
 
-    fn compare(&self, live: &LiveProcess, message: &StaleMessage) -> Result<Option<EventKind>, NodeError> {
+    fn compare(&self, live: &LiveProcess, message: &LeaderMessage) -> Result<Option<EventKind>, NodeError> {
         let (_, election_max) = live.cluster.deployment.election_timeout;
         let repeated_for = election_max * REPEATED_TIMEOUTS;
 
@@ -137,7 +143,7 @@ impl TimeoutReplay {
     fn replay<'a>(
         &self,
         live: &'a LiveProcess<'a>,
-        message: &'a StaleMessage<'a>,
+        message: &'a LeaderMessage<'a>,
     ) -> Result<IsolatedProcess<'a>, NodeError> {
         let mut child = LockstepChild::spawn(&live.cluster.program.argv, live.host.name())?;
         for event in &self.events {
@@ -163,7 +169,7 @@ impl TimeoutReplay {
 #[derive(PartialEq)]
 enum Input {
     Silence,
-    /// A copy of the stale message per heartbeat interval, which any election timeout must outlast.
+    /// A copy of the message per heartbeat interval, which any election timeout must outlast.
     Copies,
 }
 
@@ -172,7 +178,7 @@ enum Input {
 struct TimeoutSigns {
     /// It reported a higher term.
     campaign: Option<Duration>,
-    /// It sent a message to another node. Messages to the stale leader do not count, because they may be responses.
+    /// It sent a message to another node. Messages to the leader do not count, because they may be responses.
     first_message: Option<Duration>,
     /// Whether it reached [`MAX_ISOLATED_EVENTS`], so that the absence of a sign means nothing.
     is_cut_short: bool,
@@ -181,7 +187,7 @@ struct TimeoutSigns {
 /// A copy of a process, which has its own clock and whose messages reach no other node.
 struct IsolatedProcess<'a> {
     live: &'a LiveProcess<'a>,
-    message: &'a StaleMessage<'a>,
+    message: &'a LeaderMessage<'a>,
     child: LockstepChild,
     timers: NodeTimers,
     self_messages: VecDeque<String>,

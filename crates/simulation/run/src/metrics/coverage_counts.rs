@@ -308,7 +308,7 @@ impl<'a> CoverageTracker<'a> {
     fn on_delivery(&mut self, host: HostId, message: MessageId, class: MessageKind) {
         match class {
             MessageKind::InstallSnapshot => self.receiving_snapshot.insert(host),
-            MessageKind::AppendEntries => {
+            MessageKind::AppendEntries | MessageKind::Heartbeat => {
                 self.hit_if(self.is_stale(message, host), CoveragePoint::AppendFromEarlierTerm)
             }
             MessageKind::Vote => self.hit_if(self.is_stale(message, host), CoveragePoint::VoteRequestFromEarlierTerm),

@@ -2,8 +2,7 @@
 
 use super::course_dir::CourseDirArg;
 use super::feedback::{Feedback, format_debug_command};
-use super::grade_state::GradingProblem;
-use super::grader_process::{Grader, GraderArgs, GraderError, TrialSpec};
+use super::grader_process::{Grader, GraderArgs, TrialSpec};
 use super::report_files::write_report;
 use super::student_submission::{Submission, find_single_submission};
 use crate::course::diagnosis::FailureReason;
@@ -112,25 +111,21 @@ impl DebugArgs {
         loaded: &LoadedTrial,
         terminal: &Terminal,
     ) -> Result<Option<MinimizedFailure>, CliError> {
-        let problem_error = |problem: GradingProblem| CliError::input(format!("{}: {problem}", self.dir.display()));
-        let request_error = |error: GraderError| match error {
-            GraderError::Lost(problem) => problem_error(problem),
-            GraderError::Rejected(rejection) => CliError::input(rejection),
-        };
-
-        let system = submission.system_for(step).map_err(problem_error)?;
+        let system = submission
+            .system_for(step)
+            .map_err(|problem| CliError::input(format!("{}: {problem}", self.dir.display())))?;
         let mut secret_paths = vec![self.dir.as_path()];
         secret_paths.extend(self.course_dir.existing_path());
         let setup = self.grader.prepare(&secret_paths)?;
-        let mut grader = Grader::start(&setup.with_submission(submission)).map_err(problem_error)?;
-        grader.check_starts(system).map_err(request_error)?;
+        let mut grader = Grader::start(&setup.with_submission(submission))?;
+        grader.check_starts(system)?;
 
-        let command = format_debug_command(&self.course_dir, submission, step, loaded.trial);
+        let command = format_debug_command(&self.course_dir, &self.grader, submission, step, loaded.trial);
         let spec = TrialSpec::new(system, step, loaded, Some(command));
         let bar = terminal.progress_bar(None, "runs");
         let result = grader.minimize(spec, self.seed, self.budget * 1000, || count_run(&bar));
         bar.finish_and_clear();
-        result.map_err(request_error)
+        Ok(result?)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The explanation of a failure that a student receives.
 
 use super::course_dir::{CourseDirArg, quote_path};
+use super::grader_process::GraderArgs;
 use super::student_submission::Submission;
 use crate::course::diagnosis::FailureReason;
 use crate::course::evidence::EvidenceSection;
@@ -194,10 +195,12 @@ impl Feedback {
 /// Formats the `course debug` command for a trial, up to the value of its last option, `--seed`.
 pub(crate) fn format_debug_command(
     course_dir: &CourseDirArg,
+    grader: &GraderArgs,
     submission: &Submission,
     step: &CourseStep,
     trial: &Trial,
 ) -> String {
     let command = course_dir.format_command(&format!("debug {}", quote_path(&submission.given_path)));
-    format!("{command} --step {} --trial {} --seed", step.name, trial.name)
+    let sandbox = if grader.no_sandbox { " --no-sandbox" } else { "" };
+    format!("{command}{sandbox} --step {} --trial {} --seed", step.name, trial.name)
 }

@@ -91,8 +91,12 @@ impl GradeArgs {
                 setup: setup.clone().with_submission(submission),
                 grader: None,
             };
-            student.grade(&steps, &mut gradebook)?;
-            gradebook.finish_student()?;
+            match student.grade(&steps, &mut gradebook) {
+                Ok(()) => gradebook.finish_student()?,
+                // The cause may be this submission's alone, so it must not hold up the rest of the class.
+                Err(CliError::Harness(reason)) => gradebook.abandon_student(&reason),
+                Err(error) => return Err(error),
+            }
         }
         gradebook.finish()
     }
@@ -112,7 +116,7 @@ struct StudentGrading<'a> {
     class: &'a [Submission],
     salt: Option<&'a str>,
     setup: GraderSetup,
-    /// The grader process, which is started on demand and restarted after a failure.
+    /// The grader process, which is started on demand.
     grader: Option<Grader>,
 }
 
@@ -122,38 +126,27 @@ impl StudentGrading<'_> {
         for loaded in steps {
             match self.find_working_program(loaded.step) {
                 Ok(system) => self.grade_step(loaded, system, gradebook)?,
-                Err(problem) => self.reject_step(loaded, &problem, gradebook)?,
+                Err(GraderError::Submission(problem)) => self.reject_step(loaded, &problem, gradebook)?,
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(())
     }
 
-    /// Makes a request to the grader process, and starts that first if necessary. A process that is lost is discarded,
-    /// so that the next request starts a new one.
-    fn with_grader<T>(
-        &mut self,
-        request: impl FnOnce(&mut Grader) -> Result<T, GraderError>,
-    ) -> Result<T, GraderError> {
-        let mut grader = match self.grader.take() {
+    /// Returns the grader process, and starts it first if necessary.
+    fn grader(&mut self) -> Result<&mut Grader, GraderError> {
+        let grader = match self.grader.take() {
             Some(grader) => grader,
             None => Grader::start(&self.setup)?,
         };
-
-        let result = request(&mut grader);
-        if !matches!(result, Err(GraderError::Lost(_))) {
-            self.grader = Some(grader);
-        }
-        result
+        Ok(self.grader.insert(grader))
     }
 
     /// Returns the student's program for `step`, after checking that it starts.
-    fn find_working_program(&mut self, step: &CourseStep) -> Result<System, GradingProblem> {
-        let system = self.submission.system_for(step)?;
-        match self.with_grader(|grader| grader.check_starts(system)) {
-            Ok(()) => Ok(system),
-            Err(GraderError::Lost(problem)) => Err(problem),
-            Err(GraderError::Rejected(rejection)) => Err(GradingProblem::new(GradeState::DoesNotStart, rejection)),
-        }
+    fn find_working_program(&mut self, step: &CourseStep) -> Result<System, GraderError> {
+        let system = self.submission.system_for(step).map_err(GraderError::Submission)?;
+        self.grader()?.check_starts(system)?;
+        Ok(system)
     }
 
     /// Records `problem` in every row of a step.
@@ -172,8 +165,8 @@ impl StudentGrading<'_> {
         Ok(())
     }
 
-    /// Runs a step's trials. The remaining trials are skipped after a timeout, which they would probably repeat, after
-    /// the loss of the grader, and with `--until-failure` after any failure.
+    /// Runs a step's trials. The remaining trials are skipped after a timeout, which they would probably repeat, and
+    /// with `--until-failure` after any failure.
     fn grade_step(
         &mut self,
         loaded_step: &LoadedStep,
@@ -191,9 +184,9 @@ impl StudentGrading<'_> {
 
                 let row = self.grade_seed_set(step, loaded, seed_set, system, gradebook)?;
                 is_aborted = match row.state {
-                    GradeState::Passed | GradeState::NotRun => false,
+                    GradeState::Passed | GradeState::Inconclusive | GradeState::NotRun => false,
                     GradeState::Failed => self.args.until_failure,
-                    // A timeout, or the loss of the grader.
+                    // A timeout.
                     _ => true,
                 };
                 gradebook.add_row(row)?;
@@ -218,7 +211,7 @@ impl StudentGrading<'_> {
         };
 
         // Reports of held-out seeds are written only by `course debug`, so that none is handed out by accident.
-        let command = format_debug_command(&self.args.course_dir, self.submission, step, trial);
+        let command = format_debug_command(&self.args.course_dir, &self.args.grader, self.submission, step, trial);
         let report_command = (seed_set == SeedSet::Practice).then(|| command.clone());
         let spec = TrialSpec::new(system, step, loaded, report_command);
 
@@ -231,21 +224,16 @@ impl StudentGrading<'_> {
                 bar.inc(1);
             }
         };
-        let result = self.with_grader(|grader| grader.run_seeds(spec, &seeds, on_run));
+        let result = self.grader()?.run_seeds(spec, &seeds, on_run);
         bar.finish_and_clear();
 
+        let result = result?;
+        let feedback = match &result.failed {
+            Some(failed) => self.explain(failed, step, trial, seed_set, &command),
+            None => Feedback::default(),
+        };
         let row = GradeRow::new(self.submission, step, trial, seed_set);
-        match result {
-            Ok(result) => {
-                let feedback = match &result.failed {
-                    Some(failed) => self.explain(failed, step, trial, seed_set, &command),
-                    None => Feedback::default(),
-                };
-                Ok(row.with_result(result.run, result.redrawn, feedback))
-            }
-            Err(GraderError::Lost(problem)) => Ok(row.with_problem(&problem)),
-            Err(GraderError::Rejected(rejection)) => Err(CliError::input(rejection)),
-        }
+        Ok(row.with_result(result.run, result.redrawn, feedback))
     }
 
     /// Returns the feedback on a failed run, and writes its report. `command` is the debug command up to the seed.

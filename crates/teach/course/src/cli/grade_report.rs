@@ -12,6 +12,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism_checks::history::text_escaping::{escape_control_chars, escape_spreadsheet_cell};
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, Terminal};
 use schism_report::atomic_file::write_atomic;
 use schism_report::json_lines;
@@ -90,6 +91,8 @@ pub(crate) struct Gradebook<'a> {
     students: Vec<StudentGrades>,
     /// The number of rows that the table has omitted since its last line.
     omitted_rows: u64,
+    /// Whether a failure of the grader has left a student without a grade.
+    has_ungraded_student: bool,
     write_errors: DeferredWriteErrors,
 }
 
@@ -117,6 +120,7 @@ impl<'a> Gradebook<'a> {
             trial_width,
             students: Vec::new(),
             omitted_rows: 0,
+            has_ungraded_student: false,
             write_errors: DeferredWriteErrors::default(),
         })
     }
@@ -225,6 +229,16 @@ impl<'a> Gradebook<'a> {
         Ok(())
     }
 
+    /// Leaves the current student without a total and out of the report files, because the grader has failed.
+    pub(crate) fn abandon_student(&mut self, reason: &str) {
+        let student = self.students.pop().expect("`start_student` is called first");
+        self.omitted_rows = 0;
+        self.has_ungraded_student = true;
+
+        let name = escape_control_chars(&student.name);
+        warn(&format!("error: {name} has no grade, because {reason}"));
+    }
+
     fn print_student_total(&mut self) {
         let total = self.students.last().expect("`start_student` is called first").total();
         if self.terminal.json {
@@ -239,7 +253,7 @@ impl<'a> Gradebook<'a> {
         self.terminal.print(&style.replace_unsupported_chars(&text));
     }
 
-    /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
+    /// Prints the summary. The exit code is 0 only if every student has full marks.
     pub(crate) fn finish(mut self) -> Result<CommandStatus, CliError> {
         let summary = CourseSummary {
             students: self.students.len(),
@@ -251,8 +265,13 @@ impl<'a> Gradebook<'a> {
             self.print_summary(&summary);
         }
 
-        let status = if summary.complete == summary.students {
+        let mut rows = self.students.iter().flat_map(|student| &student.rows);
+        let status = if self.has_ungraded_student {
+            CommandStatus::Harness
+        } else if summary.complete == summary.students {
             CommandStatus::Expected
+        } else if rows.all(|row| row.points == row.max_points || row.state == GradeState::Inconclusive) {
+            CommandStatus::Inconclusive
         } else {
             CommandStatus::Violation
         };
@@ -336,8 +355,13 @@ fn junit_status(row: &GradeRow) -> TestCaseStatus {
     match row.state {
         GradeState::Passed => TestCaseStatus::success(),
         GradeState::NotRun => TestCaseStatus::skipped(),
-        _ => {
-            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        state => {
+            let kind = if state == GradeState::Inconclusive {
+                NonSuccessKind::Error
+            } else {
+                NonSuccessKind::Failure
+            };
+            let mut status = TestCaseStatus::non_success(kind);
             status.set_message(row.summary());
             status.set_type(row.feedback.reason.map_or(row.state.name(), FailureReason::name));
             status.set_description(row.feedback.to_plain_text());

@@ -5,6 +5,7 @@ use super::grade_state::{GradeState, GradingProblem};
 use super::student_submission::Submission;
 use crate::course::diagnosis::FailureReason;
 use crate::course::{CourseStep, SeedSet, Trial};
+use schism_search::tally::InconclusiveCause;
 use serde::Serialize;
 
 /// The CSV columns.
@@ -89,6 +90,7 @@ impl GradeRow {
         let state = match feedback.reason {
             Some(FailureReason::NoResponse) => GradeState::NoResponse,
             Some(FailureReason::TooSlow) => GradeState::TooSlow,
+            Some(FailureReason::Inconclusive(cause)) if cause != InconclusiveCause::System => GradeState::Inconclusive,
             Some(_) => GradeState::Failed,
             None if run as u64 == self.seeds => GradeState::Passed,
             None => GradeState::NotRun,
@@ -158,11 +160,11 @@ impl GradeRow {
             GradeState::Passed if self.seeds == 1 => "the seed passed".to_owned(),
             GradeState::Passed => format!("all {} seeds passed", self.seeds),
             GradeState::Failed => format!("failed in run {} of {}", self.run, self.seeds),
+            GradeState::Inconclusive => "the runs tested too little".to_owned(),
             GradeState::NoResponse => "a node did not respond in time".to_owned(),
             GradeState::TooSlow => "a run exceeded the limit on time or events".to_owned(),
             GradeState::NotRun => "skipped after an earlier failure".to_owned(),
             GradeState::NotHandedIn => "no program for this step".to_owned(),
-            GradeState::GraderEnded => "the grader process exited".to_owned(),
             GradeState::DoesNotStart => "the program does not start".to_owned(),
             other => format!("not graded: {}", other.name().replace('_', " ")),
         }

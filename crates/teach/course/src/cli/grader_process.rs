@@ -1,6 +1,6 @@
 //! The process that grades one student's submission. Each student gets a separate process, so that a crash cannot
-//! affect other students' grades. Where possible, the grader runs in a sandbox that also isolates the node processes
-//! from each other.
+//! affect other students' grades. The grader runs in a sandbox that also isolates the node processes from each other,
+//! unless the user has turned that off.
 //!
 //! The grader is a [`WorkerProcess`] that reads a [`GraderSetup`] and then [`GraderRequest`]s from standard input. It
 //! receives the seeds, but never the salt.
@@ -16,9 +16,9 @@ use clap::Args;
 #[cfg(target_os = "linux")]
 use schism_commands::limit_memory;
 use schism_commands::warn::warn;
-use schism_commands::{CliError, CommandStatus, JobsArg, ensure_program_starts};
-use schism_node_protocol::{NodeService, response_timeout};
-use schism_run::{RunError, System};
+use schism_commands::{CliError, CommandStatus, JobsArg};
+use schism_node_protocol::{NodeService, StartError, program_system, response_timeout};
+use schism_run::{ErrorClass, RunError, System};
 use schism_scenario::Scenario;
 use schism_search::worker::worker_process::{self, WorkerError, WorkerProcess};
 use schism_sim::environment::{Diagnosis, Feature};
@@ -59,23 +59,31 @@ pub(crate) struct GraderArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     limit: u64,
+    /// Run the programs without the sandbox, which needs Linux. They can then read and change your files, the salt and
+    /// the grades, so use this only for your own work.
+    #[arg(long, overrides_with = "no_sandbox")]
+    pub no_sandbox: bool,
     #[command(flatten)]
     jobs: JobsArg,
 }
 
 impl GraderArgs {
-    /// Returns the setup of a grader that hides `secret_paths` from the programs. Warns if there is no sandbox.
+    /// Returns the setup of a grader that hides `secret_paths` from the programs.
+    ///
+    /// # Errors
+    /// Returns an error if the sandbox is wanted and does not work on this machine.
     pub(crate) fn prepare(&self, secret_paths: &[&Path]) -> Result<GraderSetup, CliError> {
         // Report an invalid timeout setting to the teacher, instead of failing every submission.
         response_timeout().map_err(|error| CliError::Usage(error.to_string()))?;
 
-        let sandbox = check_sandbox();
-        if let Err(error) = &sandbox {
+        if !self.no_sandbox
+            && let Err(error) = check_sandbox()
+        {
             let reason = Diagnosis::new(Feature::Grader).explain(error.to_string());
-            warn(&format!(
-                "warning: the programs run without a sandbox: {reason}\nThe programs can read and modify your files \
-                 and share state with each other. Grade each submission in its own container."
-            ));
+            return Err(CliError::Harness(format!(
+                "nothing was graded, because the sandbox does not work: {reason}\nTo grade your own work, add \
+                 --no-sandbox. The programs can then read and change your files, the salt and the grades."
+            )));
         }
 
         Ok(GraderSetup {
@@ -85,7 +93,7 @@ impl GraderArgs {
                 .map(|path| path.canonicalize())
                 .collect::<Result<_, _>>()?,
             home: std::env::home_dir(),
-            use_sandbox: sandbox.is_ok(),
+            use_sandbox: !self.no_sandbox,
             jobs: self.jobs.count(),
             limit: Duration::from_secs(self.limit),
         })
@@ -164,16 +172,11 @@ enum GraderRequest {
     },
 }
 
-/// The message with which a grader process explains why it cannot carry out a request.
-#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Rejection(String);
-
 /// The response to the setup message and to a start check: success, or the reason for the failure.
-type StartResponse = Result<(), Rejection>;
+type StartResponse = Result<(), GraderError>;
 /// A response to a request that runs a trial. The grader sends `None` after each run to report progress. Its final
 /// response holds either the result or the reason why the scenario cannot be run.
-type TrialResponse<T> = Option<Result<T, Rejection>>;
+type TrialResponse<T> = Option<Result<T, GraderError>>;
 
 /// A handle to a grader process. Dropping it terminates the process and its descendants.
 pub(crate) struct Grader {
@@ -182,19 +185,31 @@ pub(crate) struct Grader {
     limit: Duration,
 }
 
-/// The failure of a request to a grader.
-#[derive(Debug, thiserror::Error)]
+/// The failure of a request to a grader, by who is responsible.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum GraderError {
-    /// The process did not start, has exited or does not respond.
+    /// The submission cannot be run. Only this costs points.
     #[error(transparent)]
-    Lost(#[from] GradingProblem),
-    /// The program or the scenario cannot be run. The process can still serve other requests.
-    #[error(transparent)]
-    Rejected(#[from] Rejection),
+    Submission(GradingProblem),
+    /// A scenario of the course cannot be run.
+    #[error("{0}")]
+    Course(String),
+    /// The grader or its machine has failed.
+    #[error("{0}")]
+    Grader(String),
 }
 
-fn grader_ended(reason: impl ToString) -> GradingProblem {
-    GradingProblem::new(GradeState::GraderEnded, reason)
+impl From<GraderError> for CliError {
+    fn from(error: GraderError) -> CliError {
+        match error {
+            GraderError::Grader(reason) => CliError::Harness(format!("the grader failed: {reason}")),
+            GraderError::Submission(_) | GraderError::Course(_) => CliError::input(error),
+        }
+    }
+}
+
+fn grader_failed(reason: impl ToString) -> GraderError {
+    GraderError::Grader(reason.to_string())
 }
 
 impl Grader {
@@ -202,9 +217,9 @@ impl Grader {
     ///
     /// # Errors
     /// Returns an error if the process cannot be started or cannot enter the submission's directory.
-    pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GradingProblem> {
-        let command = grader_process_command(setup).map_err(grader_ended)?;
-        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end())).map_err(grader_ended)?;
+    pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GraderError> {
+        let command = grader_process_command(setup).map_err(grader_failed)?;
+        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end())).map_err(grader_failed)?;
         let mut grader = Grader {
             worker,
             limit: setup.limit,
@@ -212,8 +227,7 @@ impl Grader {
 
         grader.worker.send(setup);
         let response: StartResponse = grader.receive()?;
-        response.map_err(|rejection| GradingProblem::new(GradeState::Unreadable, rejection))?;
-        Ok(grader)
+        response.map(|()| grader)
     }
 
     /// Checks whether a program starts.
@@ -221,8 +235,7 @@ impl Grader {
         self.worker.send(&GraderRequest::CheckStart {
             system: system.name().to_owned(),
         });
-        let response: StartResponse = self.receive()?;
-        Ok(response?)
+        self.receive::<StartResponse>()?
     }
 
     /// Runs a program with the given seeds, stopping at the first failure. Calls `on_run` after each run.
@@ -255,36 +268,26 @@ impl Grader {
         self.worker.send(request);
         loop {
             match self.receive::<TrialResponse<T>>()? {
-                Some(result) => return Ok(result?),
+                Some(result) => return result,
                 None => on_run(),
             }
         }
     }
 
-    /// Waits for the grader's next response. A grader that stays silent or exits is reported as a problem.
-    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GradingProblem> {
+    /// Waits for the grader's next response. Runs have their own time limits, so its silence is not the program's fault.
+    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GraderError> {
         // Allow for a run and for the replay of one of its nodes.
-        let run_timeout = self.limit + response_timeout().map_err(grader_ended)?;
+        let run_timeout = self.limit + response_timeout().map_err(grader_failed)?;
         let timeout = 2 * run_timeout + OVERHEAD_TIMEOUT;
 
-        match self.worker.receive(timeout) {
-            Ok(response) => Ok(response),
-            Err(WorkerError::TimedOut) => {
-                let seconds = timeout.as_secs();
-                let message = format!("the grader did not respond for {seconds} s and was terminated");
-                Err(GradingProblem::new(GradeState::TooSlow, message))
+        self.worker.receive(timeout).map_err(|error| match error {
+            WorkerError::TimedOut => grader_failed(format!("its process did not respond for {} s", timeout.as_secs())),
+            // Its standard error has been passed on already.
+            WorkerError::Exited { status, .. } => {
+                grader_failed(format!("its process exited ({status}); it may have run out of memory"))
             }
-            Err(_) => {
-                let status = match self.worker.kill() {
-                    Ok(status) => status.to_string(),
-                    Err(error) => error.to_string(),
-                };
-
-                // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
-                let message = format!("the grader process exited ({status}); it may have run out of memory");
-                Err(grader_ended(message))
-            }
-        }
+            other => grader_failed(other),
+        })
     }
 }
 
@@ -313,7 +316,7 @@ fn check_sandbox() -> Result<(), SandboxError> {
 
     let output = match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
         Ok(Ok(())) => return Ok(()),
-        Ok(Err(rejection)) => format!("{rejection} {}", worker.stderr_tail()).trim().to_owned(),
+        Ok(Err(error)) => format!("{error} {}", worker.stderr_tail()).trim().to_owned(),
         Err(_) => worker.stderr_tail(),
     };
     Err(SandboxError::Setup { output })
@@ -346,7 +349,10 @@ fn grader_process_command(setup: &GraderSetup) -> io::Result<Command> {
 /// Runs as a grader until standard input is closed.
 pub(crate) fn serve() -> Result<CommandStatus, CliError> {
     let setup: GraderSetup = worker_process::read_setup_message().map_err(CliError::input)?;
-    let entered: StartResponse = enter_submission_dir(&setup).map_err(|error| Rejection(error.to_string()));
+    let entered: StartResponse = enter_submission_dir(&setup).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => GraderError::Submission(GradingProblem::new(GradeState::TooLarge, error)),
+        _ => grader_failed(error),
+    });
     worker_process::send_reply(&entered)?;
     if entered.is_err() {
         return Ok(CommandStatus::Expected);
@@ -365,10 +371,11 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
 }
 
 fn check_start(system: &str) -> StartResponse {
-    let reject = |error: CliError| Rejection(error.into_message());
-    let system = System::from_trusted_name(system).map_err(|error| reject(CliError::input(error)))?;
-    ensure_program_starts(system).map_err(reject)?;
-    Ok(())
+    let system = program_system::from_name(system).map_err(grader_failed)?;
+    program_system::diagnose_startup(system).map_err(|error| match error {
+        StartError::Program(reason) => GraderError::Submission(GradingProblem::new(GradeState::DoesNotStart, reason)),
+        StartError::Machine(reason) => GraderError::Grader(reason),
+    })
 }
 
 /// Calls `work` with the runner for `trial`, and sends the [`TrialResponse`]s.
@@ -384,7 +391,7 @@ fn serve_trial<T: Serialize>(
     };
     let runner = TrialRunner {
         scenario: Scenario::parse("the scenario of a trial", &trial.scenario)?,
-        system: System::from_trusted_name(&trial.system).map_err(CliError::input)?,
+        system: program_system::from_name(&trial.system).map_err(CliError::input)?,
         service: trial.service,
         vary: trial.vary,
         limits: trial.limits,
@@ -394,7 +401,10 @@ fn serve_trial<T: Serialize>(
         on_run: &report_progress,
     };
 
-    let result = work(&runner).map_err(|error| Rejection(error.to_string()));
+    let result = work(&runner).map_err(|error| match error.class {
+        ErrorClass::InvalidInput => GraderError::Course(error.to_string()),
+        _ => grader_failed(error),
+    });
     worker_process::send_reply(&Some(result))?;
     Ok(())
 }
@@ -415,6 +425,7 @@ fn enter_submission_dir(setup: &GraderSetup) -> io::Result<()> {
 fn enter_sandbox(setup: &GraderSetup) -> io::Result<()> {
     use crate::sandbox::{FileSystemView, SELF_EXE, spawn};
     use schism_node_protocol::{SandboxLauncher, set_launcher};
+    use std::process::Stdio;
 
     let path_dirs = match std::env::var_os("PATH") {
         Some(path) => std::env::split_paths(&path).collect(),
@@ -430,10 +441,10 @@ fn enter_sandbox(setup: &GraderSetup) -> io::Result<()> {
     limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64)).map_err(|error| io::Error::other(error.into_message()))?;
 
     // Without a program, the subcommand only checks that a cell can be set up.
-    let probe = spawn(Command::new(SELF_EXE).arg(ISOLATED_NODE_SUBCOMMAND))?.wait()?;
-    if !probe.success() {
-        return Err(io::Error::other("cannot start an isolated process:"));
-    }
+    let mut probe = Command::new(SELF_EXE);
+    probe.arg(ISOLATED_NODE_SUBCOMMAND);
+    probe.stdout(Stdio::piped()).stderr(Stdio::piped());
+    spawn(&mut probe)?.wait()?;
 
     let prefix = vec![SELF_EXE.to_owned(), ISOLATED_NODE_SUBCOMMAND.to_owned()];
     set_launcher(SandboxLauncher { prefix, spawn });

@@ -50,7 +50,8 @@ impl InitArgs {
         let copied_course = CourseDirArg {
             course: Some(self.dir.join(STARTER_COURSE_DIR)),
         };
-        let grade = copied_course.format_command(&format!("grade {dir} --step {}", course.steps[0].name));
+        let sandbox = if cfg!(target_os = "linux") { "" } else { " --no-sandbox" };
+        let grade = copied_course.format_command(&format!("grade {dir}{sandbox} --step {}", course.steps[0].name));
         terminal.print_note(&format!(
             "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n\
              {build}  {grade}"

@@ -11,7 +11,9 @@ use schism_checks::raft::check_reported;
 use schism_node_protocol::program_system::instantiate_with_journal;
 use schism_node_protocol::{EventJournal, NodeService};
 use schism_report::html::render_html_report;
-use schism_run::{CompletedRun, RunError, RunHooks, RunOptions, System, execute_target_with_hooks, generate};
+use schism_run::{
+    CompletedRun, ErrorClass, RunError, RunHooks, RunOptions, System, execute_target_with_hooks, generate,
+};
 use schism_scenario::{RunSpec, Scenario};
 use schism_search::tally::{Assessment, SearchKind, SeedTally, TallyRule};
 use schism_search::{CaseSource, Search, SearchControl};
@@ -202,7 +204,13 @@ impl TrialRunner<'_> {
         let result = execute_target_with_hooks(spec, &target, &options, hooks);
         (self.on_run)();
 
-        let run = result?;
+        let run = result.map_err(|error| match error.class {
+            // The simulator has one class for a program that hangs and a machine that cannot start a process.
+            ErrorClass::UnusableSystem if !journal.has_timeout() => {
+                RunError::new(ErrorClass::MissingRequirement, error.message)
+            }
+            _ => error,
+        })?;
         let diagnosis = Diagnosis::from_run(&run, &journal, &self.limits);
         Ok((run, diagnosis))
     }

@@ -76,7 +76,7 @@ impl FileSystemView<'_> {
     /// Makes this view the root of the current process, which must be single-threaded and have its own mount namespace.
     ///
     /// # Errors
-    /// Returns an error if a path cannot be mounted or copied.
+    /// Returns an error if a path cannot be mounted or copied. Its kind is `FileTooLarge` if the submission does not fit.
     pub(crate) fn enter(&self) -> io::Result<()> {
         umask(Mode::from_raw_mode(0o022));
         let root = Path::new(STAGING_ROOT);
@@ -265,7 +265,10 @@ fn bind_mount(path: &Path, target: &Path) -> io::Result<()> {
 /// never to another submission.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     let to_error = |error: io::Error| match error.kind() {
-        io::ErrorKind::StorageFull => io::Error::other(format!("the submission is larger than {MAX_SUBMISSION_SIZE}")),
+        io::ErrorKind::StorageFull => io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("the submission is larger than {MAX_SUBMISSION_SIZE}"),
+        ),
         _ => with_context(&path_string(from), &error),
     };
 

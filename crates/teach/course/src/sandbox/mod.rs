@@ -22,11 +22,13 @@ pub(crate) use file_system_view::{FileSystemView, SUBMISSION_DIR};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use rustix::process::{Resource, Rlimit, getegid, geteuid, getrlimit, setrlimit};
-use rustix::thread::{CapabilitiesSecureBits, set_capabilities_secure_bits};
+use rustix::process::{Gid, Resource, Rlimit, Uid, getegid, geteuid, getrlimit, setrlimit};
+use rustix::thread::{
+    CapabilitiesSecureBits, set_capabilities_secure_bits, set_thread_gid, set_thread_groups, set_thread_uid,
+};
 use schism_sim::disk::linux_namespaces::sandboxed_command;
 use std::ffi::OsString;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -47,6 +49,9 @@ const NOBODY_ID: u32 = 65534;
 const CELL_UID_BASE: u32 = 1 << 30;
 /// The exit code for a program that cannot be started, as in a shell.
 const EXIT_CANNOT_START: u8 = 127;
+/// What a cell writes to its standard output once it is set up. The program starts only afterwards, so it can neither be
+/// blamed for a failure of the sandbox nor feign one.
+const READY: [u8; 1] = [b'\n'];
 
 /// Returns a command that runs `program` with `subcommand` as a sandboxed grader. The grader does not outlive this
 /// process.
@@ -55,13 +60,14 @@ pub(crate) fn grader_command(program: &Path, subcommand: &str) -> Command {
     sandboxed_command(program, subcommand, !geteuid().is_root())
 }
 
-/// Spawns a process in a new cell. The command must run this executable with the subcommand that calls [`exec`].
+/// Spawns a process in a new cell. The command must run this executable with the subcommand that calls [`exec`], and
+/// have pipes for its standard output and error.
 ///
 /// # Errors
-/// Returns an error if the namespaces or the process cannot be created.
+/// Returns an error if the namespaces or the process cannot be created, or the cell cannot be set up.
 ///
 /// # Panics
-/// Panics if the spawning thread panics.
+/// Panics if the spawning thread panics, or the standard output is not a pipe.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     // Cells need no network namespace, because the grader's network is isolated and cells cannot create sockets.
     // Creating one per cell would take longer than all other setup combined.
@@ -69,13 +75,23 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     command.current_dir(SUBMISSION_DIR);
 
     // Use a separate thread, because a thread cannot leave the namespaces again.
-    thread::scope(|scope| {
+    let spawned = thread::scope(|scope| {
         let spawner = scope.spawn(|| {
             unshare(namespaces)?;
             command.spawn()
         });
         spawner.join().expect("spawning a process does not panic")
-    })
+    });
+    // The kind of the error would be taken to concern the program.
+    let mut cell = spawned.map_err(|error| io::Error::other(format!("cannot create a sandbox: {error}")))?;
+
+    let stdout = cell.stdout.as_mut().expect("the stream is a pipe");
+    if stdout.read_exact(&mut [0; READY.len()]).is_ok() {
+        return Ok(cell);
+    }
+    let output = cell.wait_with_output()?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(io::Error::other(format!("{} ({})", stderr.trim(), output.status)))
 }
 
 /// Confines the first process of a cell and replaces that process with the program in `argv`. If `argv` is empty, only
@@ -90,20 +106,12 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
         let _ = writeln!(io::stderr(), "schism: {reason}");
         EXIT_CANNOT_START
     };
-    if let Err(error) = confine() {
+    if let Err(error) = confine().and_then(|()| report_ready()) {
         return fail(format!("cannot set up the sandbox: {error}"));
     }
     let Some(program) = program else { return 0 };
 
-    let mut command = Command::new(&program);
-    command.args(argv);
-    if geteuid().is_root() && !is_mapped_root() {
-        // Give up root for a user ID of this cell, derived from the unique inode number of its PID namespace.
-        let cell = fs::metadata("/proc/self/ns/pid").map_or(0, |cell| cell.ino() as u32);
-        command.uid(CELL_UID_BASE + cell % CELL_UID_BASE).gid(NOBODY_ID);
-    }
-
-    let error = command.exec();
+    let error = Command::new(&program).args(argv).exec();
     let name = program.display();
     fail(match error.kind() {
         ErrorKind::NotFound => format!(
@@ -112,6 +120,23 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
         ),
         _ => format!("cannot start `{name}`: {error}"),
     })
+}
+
+fn report_ready() -> io::Result<()> {
+    let mut stdout = io::stdout();
+    stdout.write_all(&READY)?;
+    stdout.flush()
+}
+
+/// Gives up root for a user ID of this cell, derived from the unique inode number of its PID namespace.
+fn become_cell_user() -> io::Result<()> {
+    let cell = fs::metadata("/proc/self/ns/pid")?.ino() as u32;
+
+    // A cell has only this thread.
+    set_thread_groups(&[])?;
+    set_thread_gid(Gid::from_raw(NOBODY_ID))?;
+    set_thread_uid(Uid::from_raw(CELL_UID_BASE + cell % CELL_UID_BASE))?;
+    Ok(())
 }
 
 /// Returns `true` if root in this user namespace maps to an unprivileged user outside it.
@@ -146,7 +171,13 @@ fn confine() -> io::Result<()> {
 
     // Do not grant capabilities to UID 0.
     set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
-    seccomp_filters::install_filters()
+    seccomp_filters::install_filters()?;
+
+    // Even without capabilities, the machine's root could change the kernel's settings in `/proc`.
+    if geteuid().is_root() && !is_mapped_root() {
+        become_cell_user().map_err(|error| io::Error::other(format!("cannot change the user ID: {error}")))?;
+    }
+    Ok(())
 }
 
 /// Returns the number of tasks on the machine, or 0 if it cannot be parsed.

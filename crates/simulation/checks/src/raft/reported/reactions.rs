@@ -1,7 +1,8 @@
 //! The rules for how a node's term, role and election timer react to a message (Raft paper, figure 2).
 //!
 //! Breaking them only delays or repeats elections, which clients rarely notice. They apply to the messages whose purpose
-//! is certain from their kind, their cause and the role of their sender.
+//! is certain from their kind, their cause and the role of their sender. The node protocol learns the kind of a message
+//! from its effect, so its name does not matter.
 
 use super::elections::STEP_DOWN;
 use super::replication::{FOLLOW_LEADER, REJECT_EARLIER_TERM};
@@ -210,16 +211,17 @@ impl Reactions {
             (MessageKind::AppendEntries | MessageKind::Heartbeat, None) if sender.leader_term.is_some() => {
                 Some(Purpose::Heartbeat)
             }
-            (MessageKind::Vote, None) if sender.is_candidate => Some(Purpose::VoteRequest(Campaign {
-                term: sender.term,
-                requested_at: event.time,
-            })),
             (MessageKind::Vote | MessageKind::VoteReply, Some(cause)) if cause.host == to => {
                 match self.messages.get(&cause)?.purpose {
                     Purpose::VoteRequest(campaign) => Some(Purpose::VoteResponse(campaign)),
                     _ => None,
                 }
             }
+            // With pre-vote, a campaign starts at a delivery and not at a timer.
+            (MessageKind::Vote, _) if sender.is_candidate => Some(Purpose::VoteRequest(Campaign {
+                term: sender.term,
+                requested_at: event.time,
+            })),
             _ => None,
         }
     }
