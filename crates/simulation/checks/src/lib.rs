@@ -11,6 +11,7 @@ pub mod workload;
 
 // Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
 pub mod follower_catch_up;
+mod forwarding;
 mod happened_before;
 pub mod leader_tenures;
 pub mod lease_exclusivity;

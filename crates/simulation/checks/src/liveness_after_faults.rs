@@ -18,6 +18,8 @@ use std::time::Duration;
 /// Who must recover, which depends on whether a fault never ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoveryScope {
+    /// No fault was scheduled. Every client must be served.
+    NoFaults,
     /// All faults have ended. Every client must be served.
     Cluster,
     /// A fault never ends, and the history has only the clients that can reach a connected majority.
@@ -235,6 +237,7 @@ impl Finding for LivenessViolation {
 
 fn describe_circumstances(params: &LivenessParams) -> &'static str {
     match params.scope {
+        RecoveryScope::NoFaults => "no fault was scheduled and the workload had ended by",
         RecoveryScope::Cluster => "the last scheduled fault had ended by",
         RecoveryScope::MajorityClients => "they could reach a connected majority from",
         RecoveryScope::AllClients => "the scenario requires that despite the remaining faults, from",

@@ -22,19 +22,23 @@
 //! A stale read is not a lost write, so `w` is not reported if its value, or a descendant of that value, is observed at
 //! the time of the proof or later. Keys with repeated values, and values that were never written, are left to the
 //! linearizability check. The lost-write check takes O(n log n) time per key.
+//!
+//! A write that is overwritten before anyone sees it may still have been stored. [`LossEvidence`] rules that out.
 
+mod loss_evidence;
 mod value_lineage;
+
+pub use loss_evidence::LossEvidence;
 
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op};
-use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use tiny_sort::stable::sort_by_key;
 use value_lineage::{ValueFamilies, effective_end, may_write};
 
-/// Returns a violation for each lost write in `history`.
+/// Returns a violation for each write that is missing from `history`. Report it only if [`LossEvidence::proves_loss`].
 ///
 /// A rollback also loses the writes that had already been overwritten. They say least about it, so they come last. The
 /// others are in the order of their proofs.
@@ -52,80 +56,6 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
         (lost.is_overwritten, lost.proof.start, Reverse(lost.write.end))
     });
     lost.into_iter().map(violation).collect()
-}
-
-/// Returns `true` if replicas that merely lagged would explain this violation of [`check`].
-///
-/// Until the key is known to have been overwritten, every operation that misses the write must be a read at a node that
-/// may have lagged. That is not the node that acknowledged the write, nor one that had acknowledged a later write, nor
-/// one that *took over*: it acknowledged its first write in that period.
-pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
-    let Some((write, proof)) = write_and_proof(violation, history) else {
-        return false;
-    };
-    let on_key: Vec<&Operation> = history
-        .operations
-        .iter()
-        .filter(|other| other.key() == write.key())
-        .collect();
-    let Some(families) = ValueFamilies::new(&on_key) else {
-        return false;
-    };
-
-    let later_observers = on_key
-        .iter()
-        .copied()
-        .filter(|other| other.start >= proof.start && other.observed_value().is_some());
-    let (stale, up_to_date): (Vec<&Operation>, Vec<_>) =
-        later_observers.partition(|observer| families.misses(write, observer));
-
-    let until = known_overwritten_at(write, &on_key, &up_to_date).max(proof.end);
-
-    stale
-        .into_iter()
-        .filter(|read| read.start <= until)
-        .all(|read| may_have_lagged(history, write, read, until))
-}
-
-/// Returns the lost write that `violation` reports, and the operation that proves the loss.
-fn write_and_proof<'a>(violation: &Violation, history: &'a History) -> Option<(&'a Operation, &'a Operation)> {
-    let [write_id, proof_id, ..] = violation.certificate.operations[..] else {
-        return None;
-    };
-    let find = |id: u32| history.operations.iter().find(|operation| operation.id == id);
-    Some((find(write_id)?, find(proof_id)?))
-}
-
-/// Returns the first completion of a later write or of one of `newer_observers`, or `NEVER` if there is none.
-fn known_overwritten_at(write: &Operation, on_key: &[&Operation], newer_observers: &[&Operation]) -> ScenarioTime {
-    // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
-    let later_writes = on_key
-        .iter()
-        .filter(|other| other.is_acknowledged_write() && other.start > write.end);
-    let write_ends = later_writes.map(|other| other.end);
-    let observer_ends = newer_observers.iter().map(|other| other.end);
-    write_ends.chain(observer_ends).min().unwrap_or(ScenarioTime::NEVER)
-}
-
-/// Returns `true` if `read` may have missed `write` only because its node lagged. The key was not known to have been
-/// overwritten before `until`.
-fn may_have_lagged(history: &History, write: &Operation, read: &Operation, until: ScenarioTime) -> bool {
-    let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
-    if read.is_acknowledged_write() || node(read) == node(write) {
-        return false;
-    }
-
-    let mut own_writes = history
-        .operations
-        .iter()
-        .filter(|other| other.is_acknowledged_write() && node(other) == node(read));
-    let is_later = |other: &Operation| other.start > write.end;
-
-    // A node that had acknowledged no earlier write takes over if it acknowledges one at any time in the period.
-    let has_earlier_write = !own_writes.clone().all(is_later);
-    let limit = if has_earlier_write { read.start } else { until };
-    let is_current = own_writes.any(|other| is_later(other) && other.end <= limit);
-    !is_current
 }
 
 /// Returns the lost writes among the operations on one key, each with the earliest operation that proves the loss.

@@ -1,4 +1,4 @@
-//! Election safety for services that report only their roles: a term has at most one leader (Raft paper, section 5.2).
+//! Election safety for systems that report only their roles: a term has at most one leader (Raft paper, section 5.2).
 //!
 //! Each key scope has its own terms. Term 0 is exempt, because services that have no terms report it. A trace with
 //! votes or applied entries is left to [`crate::raft`]: openraft and Paxos order leaders by number and node, so two of
@@ -56,8 +56,8 @@ pub fn check(trace: &Trace) -> Option<Violation> {
 /// Two nodes that claimed the same term.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "term {term} has two leaders: {first_node} (at {first_time}) and {node} (at {time}); if the service has no \
-     terms, or lets leaders share one, pass 0 to record_role"
+    "term {term} has two leaders: {first_node} (at {first_time}) and {node} (at {time}); if the system has no \
+     terms, or lets leaders share one, report term 0"
 )]
 struct TwoLeaders {
     term: u64,

@@ -11,13 +11,16 @@
 //!
 //! A node knows of a write once it has applied it. If nodes do not record that, the condition is stronger: no chain of
 //! messages could have informed either node of the other's write in time (see the `happened_before` module). If they do
-//! not record acknowledgements either, the clients' responses take their place. If they report no roles, a node acts as
-//! leader while it keeps acknowledging writes. The second write must then follow the first, because leaderless systems
-//! legitimately accept concurrent writes at different nodes.
+//! not record acknowledgements either, the clients' responses take their place.
+//!
+//! A system without leaders has no split-brain. If the nodes report no roles, the run must show in another way that
+//! they differ: some of them refuse, redirect or forward all writes. A node then acts as leader while it keeps
+//! acknowledging writes itself, and the second write must follow the first.
 //!
 //! A stale read alone violates linearizability but is not split-brain. Two nodes that both believe they are leader are
 //! not split-brain either, if one of them acknowledges nothing.
 
+use super::forwarding::is_handled_alone;
 use super::happened_before::HappenedBefore;
 use super::leader_tenures::{self, LeaderOverlap, LeaderPair, LeaderTenure};
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
@@ -37,6 +40,8 @@ pub struct SplitBrainParams<'a> {
     pub non_linearizable_keys: &'a BTreeSet<Key>,
     /// Returns whether a key may belong to a scope.
     pub is_in_scope: &'a dyn Fn(Key, KeyScope) -> bool,
+    /// Whether the responses show that only some nodes accept writes.
+    pub rejects_writes_at_followers: bool,
     /// The names of the operations in certificates.
     pub names: OperationNames,
 }
@@ -54,10 +59,15 @@ pub struct SplitBrainReport {
     /// of its last one. A deposed Raft leader therefore never adds to the total. It may still respond to an old write, but
     /// it cannot commit a write that was invoked after the new leader's first acknowledgement.
     pub two_writers: Duration,
+    /// Whether a history is not linearizable, and nothing shows which nodes are leaders, if any.
+    pub are_leaders_unknown: bool,
 }
 
 /// The longest time between two writes of a node that reports no role, for it to count as leader in between.
 const MAX_WRITE_GAP: Duration = Duration::from_secs(2);
+
+/// The number of writes that a node must have passed on to count as a follower. Fewer may coincide with other messages.
+const MIN_FORWARDED_WRITES: usize = 3;
 
 /// The point in a trace at which a node acknowledged a request.
 #[derive(Debug, Clone, Copy)]
@@ -94,17 +104,22 @@ pub fn check(history: &History, trace: &Trace, params: &SplitBrainParams) -> Spl
         .events
         .iter()
         .any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let mut report = SplitBrainReport::default();
     let tenures = if has_roles {
         leader_tenures::running_tenures(trace)
     } else if params.non_linearizable_keys.is_empty() {
         Vec::new()
+    } else if params.rejects_writes_at_followers {
+        writing_periods(history, trace, |_| true)
+    } else if has_forwarding_followers(history, trace) {
+        writing_periods(history, trace, |write| is_handled_alone(write, trace))
     } else {
-        writing_periods(history, trace)
+        report.are_leaders_unknown = true;
+        Vec::new()
     };
 
     // Most runs do not need this.
     let log = LazyCell::new(|| ApplyLog::new(trace));
-    let mut report = SplitBrainReport::default();
     let mut writing_times = Vec::new();
     let mut by_key: BTreeMap<Key, Conflict> = BTreeMap::new();
     let mut earliest_conflict = None;
@@ -182,8 +197,36 @@ fn is_write_of(operation: &Operation, tenure: &LeaderTenure) -> bool {
         && operation.end >= tenure.from
 }
 
-/// Returns the periods in which a node acknowledged one write after another without a crash or a pause.
-fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
+/// Returns `true` if, before the first fault, one node handled a write alone while another never did. In a system without
+/// leaders, all nodes consult their peers, or none does.
+fn has_forwarding_followers(history: &History, trace: &Trace) -> bool {
+    let mut events = trace.events.iter();
+    let first_fault = events.find(|event| matches!(event.kind, EventKind::FaultStart { .. }));
+    let healthy_until = first_fault.map_or(ScenarioTime::NEVER, |event| event.time);
+
+    let mut forwarded: BTreeMap<HostId, usize> = BTreeMap::new();
+    let mut writers = BTreeSet::new();
+    for write in &history.operations {
+        // The messages of the warm-up all have time 0, so they cannot be attributed to an operation.
+        let is_timed = ScenarioTime::ZERO < write.start && write.end < healthy_until;
+        let Some(by) = write.acknowledger() else { continue };
+        if !is_timed || !write.is_acknowledged_write() {
+            continue;
+        }
+
+        if is_handled_alone(write, trace) {
+            writers.insert(by.node);
+        } else {
+            *forwarded.entry(by.node).or_default() += 1;
+        }
+    }
+
+    let is_follower = |(node, count): (&HostId, &usize)| *count >= MIN_FORWARDED_WRITES && !writers.contains(node);
+    !writers.is_empty() && forwarded.iter().any(is_follower)
+}
+
+/// Returns the periods in which a node acknowledged one write of its own after another, without a crash or a pause.
+fn writing_periods(history: &History, trace: &Trace, is_own: impl Fn(&Operation) -> bool) -> Vec<LeaderTenure> {
     let stops: Vec<_> = trace
         .events
         .iter()
@@ -194,7 +237,7 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
     for write in history
         .operations
         .iter()
-        .filter(|operation| operation.is_acknowledged_write())
+        .filter(|operation| operation.is_acknowledged_write() && is_own(operation))
     {
         let Some(by) = write.acknowledger() else { continue };
         let is_continued = |period: &LeaderTenure| {
@@ -420,7 +463,7 @@ impl<'a> ConflictSearch<'a, '_> {
     /// Returns whether the two leaders acknowledged `a` and then `b`, each unaware of the other's write.
     fn are_conflicting(&self, a: &Ack, b: &Ack) -> bool {
         let are_distinct = a.node != b.node && a.operation.id != b.operation.id;
-        // Leaderless systems legitimately accept concurrent writes at different nodes.
+        // Without roles, concurrent writes at different nodes may only be a handover.
         let is_ordered = self.has_roles || b.operation.start > a.operation.end;
 
         are_distinct && is_ordered && !self.log.was_aware_of(a, b) && !self.log.was_aware_of(b, a)
@@ -665,6 +708,7 @@ mod tests {
         let params = SplitBrainParams {
             non_linearizable_keys: &wrong_keys.iter().copied().collect(),
             is_in_scope: &|key, scope| (key == FOREIGN_KEY) != (scope == KeyScope::Shard(SHARD)),
+            rejects_writes_at_followers: false,
             names: OperationNames::PutGet,
         };
         check(&history, &trace, &params)

@@ -45,6 +45,17 @@ fn single_node_runs_without_peers() {
     assert_passes(&run_seed(&scenario, QUORUM, 0).outcome);
 }
 
+#[test]
+fn conflicting_swaps_lose_writes_but_are_no_split_brain() {
+    let run = run_seed(&load("concurrent-cas").unwrap(), QUORUM, 0);
+
+    assert_eq!(run.outcome.most_specific_failure(), Some(CheckName::LostWrite));
+    assert_eq!(
+        run.outcome.properties.0[&CheckName::SplitBrain].name(),
+        "not_applicable"
+    );
+}
+
 /// Every node of this system serves clients, so it cannot run a scenario with a witness as that is written.
 #[test]
 fn witness_that_serves_makes_the_run_inconclusive() {

@@ -4,6 +4,7 @@
 mod maelstrom_compatibility;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom_programs;
+mod proved_claims;
 mod raft_reports;
 mod storage;
 mod test_attribute;

@@ -8,6 +8,7 @@ mod event_format;
 mod explanation;
 mod fault_effects;
 mod fixtures;
+mod holds;
 mod host_sockets;
 mod html_report;
 mod ineffective_faults;
@@ -18,6 +19,7 @@ mod node_panics;
 #[cfg(target_os = "linux")]
 mod overload;
 mod perfetto_export;
+mod reasons;
 mod recordings;
 mod required_leader;
 mod scenario_errors;

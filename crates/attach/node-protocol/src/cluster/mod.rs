@@ -206,7 +206,7 @@ impl Cluster for NodesCluster {
             availability: PromisedAvailability::EventuallyWithMajority,
             needs_warm_up: false,
             exposes_state: false,
-            has_unique_terms: false,
+            has_unique_terms: true,
             must_fail_over: true,
             deduplicates_requests: false,
             capabilities: SystemCapabilities {

@@ -5,10 +5,10 @@ use crate::history::{Acknowledger, ColumnarHistory, OperationStatus};
 use crate::linearizability::tests::brute_force;
 use crate::test_steps::{N1, N2};
 use rand::Rng;
-use schism_trace::HostId;
 use schism_trace::kv::Response;
 use schism_trace::rng;
 use schism_trace::time::ScenarioTime;
+use schism_trace::{EventKind, HostId, KeyScope, Role};
 use std::ops::Range;
 
 const KEY: Key = Key(7);
@@ -315,56 +315,79 @@ fn cas_from_absence_proves_earlier_write_lost() {
     assert!(losses(&absence_explained_by_delete).is_empty());
 }
 
-/// Returns whether lag explains that n2 reads 17 after n1 has acknowledged 21. `first_writer` has acknowledged 17, and
-/// the operations `later` follow, each at a node.
-fn lag_explains(first_writer: HostId, later: &[(HostId, (Op, OperationStatus))]) -> bool {
-    let start = [(first_writer, put(17)), (N1, put(21)), (N2, get(Some(17)))];
+/// Returns whether it is proved that the put of 21 is lost. The operations run in turn, each at a node, and the one with
+/// index `i` lasts from `10 * i + 1` to `10 * i + 5` ns.
+fn is_proved(operations: &[(HostId, (Op, OperationStatus))], events: &[(u64, u16, EventKind)]) -> bool {
     let mut history = History::default();
-    for (id, &(node, (op, mut status))) in (0..).zip(start.iter().chain(later)) {
+    for (id, &(node, (op, mut status))) in (0..).zip(operations) {
         if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
             by.node = node;
         }
-        let start = 2 * u64::from(id);
+        let start = 10 * u64::from(id) + 1;
         history
             .operations
-            .push(Operation::new(id, op, crate::test_interval(start..start + 1), status));
+            .push(Operation::new(id, op, crate::test_interval(start..start + 4), status));
     }
 
-    may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
+    let index = operations
+        .iter()
+        .position(|(_, (op, _))| op.written_value() == Some(21));
+    let candidates = check(&history, OperationNames::PutGet);
+    let candidate = candidates
+        .iter()
+        .find(|candidate| Some(candidate.certificate.operations[0] as usize) == index);
+    let evidence = LossEvidence::new(&history, &crate::test_trace(2, events.iter().copied()));
+    evidence.proves_loss(candidate.unwrap(), false)
 }
 
-/// In each case, the first node given acknowledges a put of 17, n1 acknowledges a put of 21, and n2 then reads 17. The
-/// listed operations follow.
-#[test]
-fn lagging_replica_is_told_from_a_lost_write() {
-    let put_to_other_key = (Op::Put { key: Key(8), value: 1 }, ok(Response::Done));
-    assert!(lag_explains(N1, &[(N1, put(30))]));
-    assert!(
-        lag_explains(N1, &[(N1, unknown(put(30))), (N2, get(Some(30)))]),
-        "a delayed write replaces the value"
-    );
-    assert!(
-        lag_explains(N2, &[(N2, put(30))]),
-        "n2 accepts writes again once it has caught up"
-    );
-    assert!(lag_explains(N1, &[]), "n2 lags until the end");
+fn put_to_other_key() -> (Op, OperationStatus) {
+    (Op::Put { key: Key(8), value: 1 }, ok(Response::Done))
+}
 
+fn leader(term: u64) -> EventKind {
+    EventKind::Role {
+        role: Role::Leader,
+        scope: KeyScope::All,
+        term,
+    }
+}
+
+#[test]
+fn read_at_a_replica_that_may_lag_proves_no_loss() {
+    let stale = [(N1, put(17)), (N1, put(21)), (N2, get(Some(17)))];
+    let then = |later: &[_]| is_proved(&[&stale[..], later].concat(), &[]);
+
+    assert!(!then(&[]));
     assert!(
-        !lag_explains(N1, &[(N2, put_to_other_key)]),
-        "n2 has taken over, and the key keeps its old value"
+        !then(&[(N2, put_to_other_key()), (N2, get(Some(17)))]),
+        "each node accepts writes"
     );
-    assert!(!lag_explains(N1, &[(N2, put(30))]), "n2 has taken over");
+    assert!(then(&[(N1, get(Some(17)))]), "n1 lacks the write too");
+    assert!(then(&[(N2, cas(Some(17), 30))]), "a write builds on the old value");
+}
+
+#[test]
+fn read_that_a_cache_may_have_served_proves_a_loss_only_after_a_restart() {
+    let cached = [(N1, put(17)), (N1, get(Some(17))), (N1, put(21)), (N1, get(Some(17)))];
+    assert!(!is_proved(&cached, &[]));
+    assert!(is_proved(&cached, &[(28, 1, EventKind::Start)]));
+
+    let earlier_stale_read = [(N1, put(1)), (N1, put(2)), (N1, get(Some(1))), (N1, get(Some(2)))];
+    let missing = [(N1, put(17)), (N1, put(21)), (N1, get(Some(17)))];
+    assert!(is_proved(&missing, &[]));
+    assert!(!is_proved(&[&earlier_stale_read[..], &missing].concat(), &[]));
+}
+
+#[test]
+fn new_leader_proves_a_loss_once_it_has_acknowledged_a_write() {
+    let roles = [(0, 1, leader(1)), (18, 2, leader(2)), (100, 1, EventKind::Crash)];
+    let earlier = [(N1, put(17)), (N1, put(21))];
+    let then = |later: &[_]| is_proved(&[&earlier[..], later].concat(), &roles);
+
+    assert!(then(&[(N2, put_to_other_key()), (N2, get(Some(17)))]));
     assert!(
-        !lag_explains(N2, &[(N2, put_to_other_key), (N2, get(Some(17))), (N2, put(30))]),
-        "n2 has a later write"
-    );
-    assert!(
-        !lag_explains(N1, &[(N1, get(Some(17))), (N1, put(30))]),
-        "n1 lacks the write too"
-    );
-    assert!(
-        !lag_explains(N2, &[(N2, cas(Some(17), 30))]),
-        "a write builds on the old value"
+        !then(&[(N2, get(Some(17))), (N2, put(30))]),
+        "n2 may still have been applying its log"
     );
 }
 

@@ -3,7 +3,8 @@
 use super::prelude::*;
 use crate::format::format_targets;
 
-/// A fault that holds all messages between `a` and `b`, in both directions, and releases them when it ends.
+/// A fault that holds all messages between `a` and `b`, in both directions, and releases them when it ends. That
+/// includes the messages that are in flight when it starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hold {

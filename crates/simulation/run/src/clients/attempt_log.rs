@@ -2,11 +2,11 @@
 
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt};
-use schism_checks::history::Operation;
+use schism_checks::history::{History, Operation};
 use schism_sim::host::SimStateAccess;
-use schism_trace::HostId;
 use schism_trace::kv::Response;
 use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostId, HostSet};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -26,6 +26,8 @@ pub struct AttemptRecord {
     pub deadline: ScenarioTime,
     /// The reply and its arrival time, or `None` if the run ended first.
     pub reply: Option<(ClientReply, ScenarioTime)>,
+    /// Whether the client gave up without having received anything from the node, as when it could not connect.
+    pub is_unanswered: bool,
 }
 
 impl AttemptRecord {
@@ -51,6 +53,7 @@ impl AttemptRecord {
     pub fn describe_reply(&self, operation: &Operation) -> Option<String> {
         self.reply.map(|(reply, end)| match reply {
             ClientReply::Ok { outcome, .. } => operation.describe_response().unwrap_or_else(|| outcome.to_string()),
+            ClientReply::Refused { hint: None } if self.is_unanswered => "failed without a response".into(),
             ClientReply::Refused { hint: None } => "refused".into(),
             ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
             ClientReply::SessionExpired { .. } => "refused (session expired)".into(),
@@ -72,6 +75,31 @@ pub(crate) fn retried_operations(attempts: &[AttemptRecord]) -> BTreeSet<u32> {
         }
     }
     retried
+}
+
+/// Returns `true` if the responses show that only some nodes accept writes: a node named another as its leader, or only one
+/// node acknowledged writes in the warm-up, which tries them all.
+pub(crate) fn rejects_writes_at_followers(attempts: &[AttemptRecord], history: &History) -> bool {
+    let mut warm_up_nodes = HostSet::EMPTY;
+    for attempt in attempts {
+        let leader = match attempt.reply {
+            Some((ClientReply::Refused { hint }, _)) => hint,
+            _ => attempt.acknowledgement().map(|(node, _)| node),
+        };
+        if leader.is_some_and(|leader| leader != attempt.node) {
+            return true;
+        }
+        if attempt.reply.is_some_and(|(_, end)| end == ScenarioTime::ZERO) {
+            warm_up_nodes.insert(attempt.node);
+        }
+    }
+
+    let is_warm_up_write = |write: &&Operation| write.end == ScenarioTime::ZERO && write.is_acknowledged_write();
+    let warm_up_writes = history.operations.iter().filter(is_warm_up_write);
+    let writers: HostSet = warm_up_writes
+        .filter_map(|write| Some(write.acknowledger()?.node))
+        .collect();
+    writers.len() == 1 && warm_up_nodes.len() > 1
 }
 
 /// The attempts of a run, in the order in which they started.
@@ -96,10 +124,23 @@ impl AttemptLog {
             start,
             deadline: start + attempt.timeout,
             reply: None,
+            is_unanswered: false,
         });
+        let recorder = client.sim_state().recorder();
+        let first_event = recorder.event_count();
 
         let result = cluster.attempt(attempt).await;
-        self.records.borrow_mut()[index].reply = Some((result.reply, client.scenario_time()));
+
+        // Clients treat a failure to connect as a refusal, because it has no effect either.
+        let is_response = |event: &Event| {
+            event.host == client.id() && matches!(event.kind, EventKind::Deliver { from, .. } if from == attempt.node)
+        };
+        let is_unanswered = matches!(result.reply, ClientReply::Refused { .. })
+            && !recorder.with_events_since(first_event, |events| events.iter().any(is_response));
+
+        let record = &mut self.records.borrow_mut()[index];
+        record.reply = Some((result.reply, client.scenario_time()));
+        record.is_unanswered = is_unanswered;
         result
     }
 

@@ -34,12 +34,18 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         }
 
         let is_history_invalid = cluster.workload().is_refuted(history);
-        is_history_invalid && !needs_more_reads(history, &clients, progress.now, quiet_from)
+        is_history_invalid && !needs_more_reads(progress, history, &clients, quiet_from)
     })
 }
 
 /// Returns whether a failed run should go on, because further reads may show that a write is lost.
-fn needs_more_reads(history: &History, clients: &InterimReport, now: ScenarioTime, quiet_from: ScenarioTime) -> bool {
+fn needs_more_reads(
+    progress: &SimProgress<'_>,
+    history: &History,
+    clients: &InterimReport,
+    quiet_from: ScenarioTime,
+) -> bool {
+    let now = progress.now;
     let abandon_reads_at = quiet_from + clients.recovery / RECOVERY_DIVISOR;
     if now >= abandon_reads_at {
         return false;
@@ -47,7 +53,7 @@ fn needs_more_reads(history: &History, clients: &InterimReport, now: ScenarioTim
 
     // A read that missed a write within the last election timeout is too recent to be classified.
     let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
-    may_have_lost_write(history, now - election_timeout)
+    may_have_lost_write(progress, history, now - election_timeout)
 }
 
 /// Returns `true` if an assertion has failed so far, or the checks of panics and exits find a violation.
@@ -86,17 +92,21 @@ fn has_failed_process(
         || process_failures::check_exits(&causes).is_some()
 }
 
-/// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it
-/// only if the read is from before `settled_at`, and nothing since has contradicted that explanation.
-fn may_have_lost_write(history: &History, settled_at: ScenarioTime) -> bool {
+/// Returns `true` if only later reads can tell whether a write is lost. A write that has been missing since `settled_at`
+/// counts only if the run has proved its loss so far, or still can.
+fn may_have_lost_write(progress: &SimProgress<'_>, history: &History, settled_at: ScenarioTime) -> bool {
     let candidates = lost_write::check(history, OperationNames::PutGet);
-    let is_recent = candidates
-        .iter()
-        .filter_map(|lost| lost.certificate.at)
-        .min()
-        .is_some_and(|at| at > settled_at);
-    is_recent
-        || candidates
-            .iter()
-            .any(|lost| !lost_write::may_be_stale_read(lost, history))
+    let Some(first_miss) = candidates.iter().filter_map(|missing| missing.certificate.at).min() else {
+        return false;
+    };
+    if first_miss > settled_at {
+        return true;
+    }
+
+    let evidence = lost_write::LossEvidence::new(history, &progress.trace());
+    let has_split_brain = false;
+    candidates.iter().any(|missing| {
+        let is_settled = missing.certificate.at.is_some_and(|at| at <= settled_at);
+        evidence.proves_loss(missing, has_split_brain) || is_settled && !evidence.is_overwritten(missing)
+    })
 }

@@ -7,13 +7,14 @@ use super::inconclusive::fault_classification::skipped_faults;
 use super::inconclusive::fault_status::{FaultResult, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, RunOutcome, ServerMessages};
+use super::promised_properties::HistoryGaps;
 use super::property_table::PropertyTable;
 use super::recovery_checks::RecoveryResults;
 use super::second_leaders::ConcurrentLeaders;
 use super::unsupported_calls::reported_calls;
 use super::{process_failures, promised_properties, warm_up_trial};
 use crate::clients::ClientReport;
-use crate::clients::attempt_log::retried_operations;
+use crate::clients::attempt_log::{rejects_writes_at_followers, retried_operations};
 use crate::metrics::write_outages;
 use crate::plan::RunPlan;
 use crate::systems::Observability;
@@ -108,15 +109,14 @@ fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
 #[derive(Default)]
 struct HistoryResults {
     model: HistoryReport,
-    /// Whether a lost update would have been reported as such.
-    is_loss_decided: bool,
+    gaps: HistoryGaps,
     split_brains: Vec<LeaderOverlap>,
     two_writers: Duration,
 }
 
 struct CheckResults {
     is_model_checked: bool,
-    is_loss_decided: bool,
+    gaps: HistoryGaps,
     violations: Vec<Violation>,
     split_brains: Vec<LeaderOverlap>,
     two_writers: Duration,
@@ -141,7 +141,7 @@ impl CheckInput<'_> {
         reasons.extend(self.find_untested_leader(leaders));
 
         let (mut table, missing_evidence) =
-            promised_properties::list(self, results.is_loss_decided, &results.recovery.evidence, &faults);
+            promised_properties::list(self, results.gaps, &results.recovery.evidence, &faults);
         let no_violations = &[];
         table.apply(&missing_evidence, self.model_property(), no_violations);
 
@@ -183,7 +183,7 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
         let HistoryResults {
             model,
-            is_loss_decided,
+            gaps,
             split_brains,
             two_writers,
         } = self.check_history(options)?;
@@ -204,7 +204,7 @@ impl CheckInput<'_> {
         }
         Ok(CheckResults {
             is_model_checked: model.is_valid.is_some(),
-            is_loss_decided,
+            gaps,
             violations,
             split_brains,
             two_writers,
@@ -250,7 +250,10 @@ impl CheckInput<'_> {
         } else {
             Some(Vec::new())
         };
-        let is_loss_decided = lost_updates.is_some();
+        let gaps = HistoryGaps {
+            is_loss_decided: lost_updates.is_some(),
+            are_leaders_unknown: split_brain.are_leaders_unknown,
+        };
 
         let mut causes = split_brain.violations;
         causes.extend(lost_updates.unwrap_or_default());
@@ -265,7 +268,7 @@ impl CheckInput<'_> {
         }
         Ok(HistoryResults {
             model,
-            is_loss_decided,
+            gaps,
             split_brains: split_brain.periods,
             two_writers: split_brain.two_writers,
         })
@@ -275,6 +278,7 @@ impl CheckInput<'_> {
         let params = SplitBrainParams {
             non_linearizable_keys,
             is_in_scope: &|key, scope| self.target.cluster.is_in_scope(key, scope),
+            rejects_writes_at_followers: rejects_writes_at_followers(&self.clients.attempts, self.history),
             names: self.operation_names(),
         };
         schism_checks::split_brain::check(self.history, &self.output.trace, &params)

@@ -49,11 +49,8 @@ impl Workload for KeyValueWorkload {
 
     fn find_lost_updates(&self, input: &HistoryInput<'_>, has_split_brain: bool) -> Option<Vec<Violation>> {
         let mut missing_writes = lost_write::check(input.history, input.names);
-
-        // Without a split-brain, a write is reported as lost only if no lagging replica explains its absence.
-        if !has_split_brain {
-            missing_writes.retain(|missing| !lost_write::may_be_stale_read(missing, input.history));
-        }
+        let evidence = lost_write::LossEvidence::new(input.history, input.trace);
+        missing_writes.retain(|missing| evidence.proves_loss(missing, has_split_brain));
         Some(missing_writes)
     }
 

@@ -9,7 +9,7 @@ use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
 use schism_checks::CheckName::{self, *};
 use schism_checks::format_seconds;
 use schism_checks::history::Operation;
-use schism_checks::workload::FinalReads;
+use schism_faults::kinds::FaultKind;
 use schism_scenario::AckScope;
 use schism_trace::{EventKind, HostSet, Role};
 
@@ -26,6 +26,15 @@ const RAFT_LOG_CHECKS: [CheckName; 6] = [
 /// The remedy for nodes that do not record the events that a check needs.
 const RECORD_EVENTS: &str = "see docs/reference/checks.md#evidence";
 
+/// What the checks of a history could not tell.
+#[derive(Clone, Copy, Default)]
+pub(super) struct HistoryGaps {
+    /// Whether a lost update would have been reported as such.
+    pub is_loss_decided: bool,
+    /// See [`SplitBrainReport::are_leaders_unknown`](schism_checks::split_brain::SplitBrainReport::are_leaders_unknown).
+    pub are_leaders_unknown: bool,
+}
+
 /// How much of a run the checks of recovery have covered.
 pub(super) struct RecoveryEvidence {
     /// The number of clients that were served after the faults, or the reason why they did not have to be.
@@ -36,8 +45,8 @@ pub(super) struct RecoveryEvidence {
     pub settled_changes: usize,
     /// The number of connected majorities that lasted long enough to be checked.
     pub majorities: usize,
-    /// Whether the run had an idle period in which the members had to catch up.
-    pub has_idle_period: bool,
+    /// Whether the run had an idle period in which the members had to catch up, or the reason why they never had to.
+    pub has_idle_period: Result<bool, &'static str>,
     /// Whether the history conforms to its model, so that the final reads of all nodes agree.
     pub conforms_to_model: bool,
 }
@@ -49,10 +58,9 @@ struct TableBuilder<'a> {
 }
 
 /// Returns the table as it is if no check fails, and a reason for each promised property that lacks evidence.
-/// `is_loss_decided` is whether a lost update would have been reported as such.
 pub(super) fn list(
     input: &CheckInput<'_>,
-    is_loss_decided: bool,
+    gaps: HistoryGaps,
     recovery: &RecoveryEvidence,
     faults: &[FaultResult],
 ) -> (PropertyTable, Vec<InconclusiveReason>) {
@@ -61,7 +69,7 @@ pub(super) fn list(
         table: PropertyTable::default(),
         reasons: Vec::new(),
     };
-    builder.add_history_properties(is_loss_decided);
+    builder.add_history_properties(gaps);
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
 
@@ -74,12 +82,12 @@ pub(super) fn list(
     if input.clients.has_ended_early {
         builder.not_applicable(&[FaultCoverage], "the run ended early");
     } else {
-        builder.add_optional(
-            &[FaultCoverage],
-            tested_faults,
-            "fault",
-            "add `faults` or a `nemesis` to the scenario",
-        );
+        let remedy = if faults.is_empty() {
+            "add `faults` or a `nemesis` to the scenario"
+        } else {
+            "none of the faults of this run was exercised"
+        };
+        builder.add_optional(&[FaultCoverage], tested_faults, "fault", remedy);
     }
     (builder.table, builder.reasons)
 }
@@ -177,7 +185,7 @@ impl TableBuilder<'_> {
     }
 
     /// Adds the properties that are checked on the responses to the clients.
-    fn add_history_properties(&mut self, is_loss_decided: bool) {
+    fn add_history_properties(&mut self, gaps: HistoryGaps) {
         let responses = self.count_operations(|operation| operation.outcome().is_some());
         self.require(&[ValidResponse], responses, "response");
 
@@ -195,7 +203,7 @@ impl TableBuilder<'_> {
         }
 
         if model == Linearizability {
-            self.add_linearizable_updates();
+            self.add_linearizable_updates(gaps);
         } else if self.input.properties.consistency == PromisedConsistency::Linearizable {
             self.not_applicable(&[LostWrite, SplitBrain], "the workload stores no data");
             return;
@@ -203,17 +211,21 @@ impl TableBuilder<'_> {
             self.add_convergent_updates();
         }
 
-        if !is_loss_decided {
+        if !gaps.is_loss_decided {
             self.not_observable(LostWrite, "only a valid history shows that no update was lost");
         }
     }
 
     /// Adds the properties of updates that take effect in one order.
-    fn add_linearizable_updates(&mut self) {
+    fn add_linearizable_updates(&mut self, gaps: HistoryGaps) {
         let writes = self.count_operations(Operation::is_acknowledged_write);
         self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
         if self.input.plan.spec.topology.node_count == 1 {
             self.not_applicable(&[SplitBrain], "there is only one node");
+        } else if !self.input.properties.capabilities.leader {
+            self.not_applicable(&[SplitBrain], "the system has no leader");
+        } else if gaps.are_leaders_unknown {
+            self.not_observable(SplitBrain, "no node reports a role, and nothing else shows a leader");
         }
     }
 
@@ -270,12 +282,17 @@ impl TableBuilder<'_> {
         let properties = self.input.properties;
         let is_checked = appended > 0 || properties.has_unique_terms;
         let may_hide_elections = properties.capabilities.leader && !properties.exposes_state;
+        let elections = self.count_events(is_election);
 
-        if (is_checked || may_hide_elections) && self.needs_consensus() {
-            self.not_observable(ElectionSafety, &format!("no leader reports its term; {RECORD_EVENTS}"));
-        }
-        if is_checked {
-            self.add_if_observed(&[ElectionSafety], self.count_events(is_election), "election");
+        if is_checked && elections > 0 {
+            self.add_if_observed(&[ElectionSafety], elections, "election");
+        } else if (is_checked || may_hide_elections) && self.needs_consensus() {
+            let reason = if elections > 0 {
+                "the terms that this system reports need not be unique".to_owned()
+            } else {
+                format!("no leader reports its term; {RECORD_EVENTS}")
+            };
+            self.not_observable(ElectionSafety, &reason);
         }
     }
 
@@ -407,10 +424,7 @@ impl TableBuilder<'_> {
             if recovery.majorities > 0 {
                 self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
             } else {
-                let limit = format_seconds(self.input.majority_limit());
-                let reason = format!(
-                    "no majority stayed connected to itself and to clients for more than {limit} during faults; use a longer fault"
-                );
+                let reason = self.explain_lack_of_majority();
                 self.not_applicable(&[ConnectedMajority], &reason);
             }
         }
@@ -424,14 +438,48 @@ impl TableBuilder<'_> {
         }
     }
 
+    /// Says why no connected majority had to serve in this run.
+    fn explain_lack_of_majority(&self) -> String {
+        let plan = self.input.plan;
+        if self.input.clients.has_ended_early {
+            return "the run ended early".to_owned();
+        }
+        let Some(first_start) = plan.spec.timeline().first_start() else {
+            return "the run has no faults".to_owned();
+        };
+
+        let limit = self.input.majority_limit();
+        let mut reason = format!(
+            "no majority stayed connected to itself and to clients for more than {} during faults",
+            format_seconds(limit)
+        );
+        if plan.spec.fault_period_end() <= first_start + limit {
+            return reason + "; use a longer fault";
+        }
+
+        let has_fault = |is_kind: fn(&FaultKind) -> bool| plan.faults().iter().any(|fault| is_kind(&fault.kind));
+        if has_fault(FaultKind::is_disk_fault) {
+            reason += "; a node with a slow or faulty disk does not count";
+        }
+        if has_fault(|kind| matches!(kind, FaultKind::Clock(_))) {
+            reason += "; a node with a wrong clock does not count";
+        }
+        if has_fault(|kind| matches!(kind, FaultKind::Latency(_) | FaultKind::Messages(_))) {
+            reason += "; a slow or lossy link does not count";
+        }
+        reason
+    }
+
     fn add_catch_up(&mut self, recovery: &RecoveryEvidence) {
         let commits = self.count_events(is_commit);
-        if commits > 0 && !self.input.uses_node_protocol() {
-            if recovery.has_idle_period {
-                self.add_if_observed(&[CatchUp], commits, "commit");
-            } else {
-                self.no_evidence(&[CatchUp], "idle period after the faults", "use fewer operations");
-            }
+        if commits == 0 || self.input.uses_node_protocol() {
+            return;
+        }
+
+        match recovery.has_idle_period {
+            Ok(true) => self.add_if_observed(&[CatchUp], commits, "commit"),
+            Ok(false) => self.no_evidence(&[CatchUp], "idle period after the faults", "use fewer operations"),
+            Err(reason) => self.not_applicable(&[CatchUp], reason),
         }
     }
 
@@ -452,15 +500,7 @@ impl TableBuilder<'_> {
     /// Requires evidence that the replicas converge, or else records why the run cannot show that.
     fn add_convergence(&mut self, recovery: &RecoveryEvidence) {
         let CheckInput { plan, properties, .. } = *self.input;
-        let workload = self.input.target.cluster.workload();
-        let replicas = self.count_observed_replicas();
-
-        // Agreement shows in the state itself, in the final reads that an eventually consistent system must answer
-        // alike, or in linearizable reads from several replicas.
-        let is_eventual = properties.consistency != PromisedConsistency::Linearizable;
-        let reads_show_agreement =
-            replicas > 1 && workload.property() == Linearizability && workload.final_reads() == FinalReads::Once;
-        let is_agreement_visible = properties.exposes_state || is_eventual || reads_show_agreement;
+        let is_linearizable = properties.consistency == PromisedConsistency::Linearizable;
 
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
@@ -470,15 +510,16 @@ impl TableBuilder<'_> {
             } else {
                 self.not_applicable(&[Convergence], "a fault never ends");
             }
-        } else if !properties.exposes_state && !recovery.conforms_to_model {
-            self.not_observable(Convergence, "only a valid history shows that the replicas agree");
-        } else if is_agreement_visible {
-            self.require(&[Convergence], replicas, "replica");
-        } else {
+        } else if !properties.exposes_state && is_linearizable {
+            // A node may forward a linearizable read, or ask a quorum, whatever the state of its own replica.
             self.not_observable(
                 Convergence,
                 "the responses do not show the state of more than one replica",
             );
+        } else if !properties.exposes_state && !recovery.conforms_to_model {
+            self.not_observable(Convergence, "only a valid history shows that the replicas agree");
+        } else {
+            self.require(&[Convergence], self.count_observed_replicas(), "replica");
         }
     }
 }

@@ -19,7 +19,7 @@ use schism_checks::raft::reconfiguration::{self, ReconfigurationParams};
 use schism_checks::{Certificate, CheckName, Violation};
 use schism_faults::kinds::FaultKind;
 use schism_trace::time::{DurationExt, ScenarioTime};
-use schism_trace::{EventKind, HostId, HostSet};
+use schism_trace::{DropReason, EventKind, HostId, HostSet};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ impl RecoveryResults {
             replicas: 0,
             settled_changes: 0,
             majorities: 0,
-            has_idle_period: false,
+            has_idle_period: Err("the run ended early"),
             conforms_to_model: false,
         };
         RecoveryResults {
@@ -137,8 +137,9 @@ impl CheckInput<'_> {
         }
     }
 
-    /// Checks that the members catch up. Returns whether the run had an idle period in which they had to.
-    fn check_catch_up(&self, loss: &DataLoss, violations: &mut Vec<Violation>) -> bool {
+    /// Checks that the members catch up. Returns whether the run had an idle period in which they had to, or why
+    /// they never had to.
+    fn check_catch_up(&self, loss: &DataLoss, violations: &mut Vec<Violation>) -> Result<bool, &'static str> {
         let RunPlan { spec, load } = self.plan;
         let params = CatchUpParams {
             last_fault_end: spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO),
@@ -150,7 +151,14 @@ impl CheckInput<'_> {
 
         let trace = &self.output.trace;
         violations.extend(follower_catch_up::check(self.history, trace, &params));
-        params.required && follower_catch_up::first_idle_period(self.history, trace, &params).is_some()
+
+        if !spec.schedule.all_faults_end() {
+            return Err("a fault never ends");
+        }
+        if !loss.has_intact_quorum {
+            return Err("too many voters have lost their data");
+        }
+        Ok(params.required && follower_catch_up::first_idle_period(self.history, trace, &params).is_some())
     }
 
     /// Checks the availability during membership changes if the scenario requires it, and returns the number of changes
@@ -391,7 +399,11 @@ impl CheckInput<'_> {
         {
             violations.push(violation);
         }
-        if let Some(violation) = report.violation {
+        if let Some(mut violation) = report.violation {
+            if let Some(cause) = self.describe_message_faults(params.last_fault_end) {
+                let outage = violation.certificate.finding.clone();
+                violation.certificate.finding = ExplainedOutage { outage, cause }.into();
+            }
             violations.push(violation);
         }
 
@@ -407,6 +419,24 @@ impl CheckInput<'_> {
             result,
             recovered_after: report.recovered,
         }
+    }
+
+    /// Says how many messages were lost or delayed at random from `since` on, if any. A scenario's `[messages]` never end.
+    fn describe_message_faults(&self, since: ScenarioTime) -> Option<String> {
+        let mut lost = 0;
+        let mut delayed = 0;
+        for event in self.output.trace.events.iter().filter(|event| event.time >= since) {
+            match event.kind {
+                EventKind::Drop {
+                    reason: DropReason::Loss,
+                    ..
+                } => lost += 1,
+                EventKind::Delay { .. } => delayed += 1,
+                _ => {}
+            }
+        }
+        (lost + delayed > 0)
+            .then(|| format!("message faults continued after the workload: {lost} lost, {delayed} delayed"))
     }
 
     /// Returns the number of clients that were served after the faults, or the reason why there is no such evidence.
@@ -434,6 +464,7 @@ impl CheckInput<'_> {
         let can_recover = heals_completely || majority_clients.is_some();
         let scope = match majority_clients {
             Some(_) => RecoveryScope::MajorityClients,
+            None if self.plan.faults().is_empty() => RecoveryScope::NoFaults,
             None if spec.schedule.all_faults_end() => RecoveryScope::Cluster,
             None => RecoveryScope::AllClients,
         };

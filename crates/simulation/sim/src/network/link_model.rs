@@ -7,7 +7,7 @@
 //! 4. **Partition**: a departing message is lost. A lost frame breaks its connection.
 //! 5. **Hold**: the message departs again when the hold ends, or is lost if the link is partitioned.
 //! 6. **In flight**: the message travels for the link latency plus fault latency and jitter. It is lost if a partition
-//!    starts meanwhile.
+//!    starts meanwhile. If a hold starts, it arrives no earlier than the end of the hold.
 //! 7. **Arrival**.
 //!
 //! The [`DeliveryPolicy`] of a message determines how each step treats it:
@@ -210,6 +210,8 @@ pub struct DirectedLink<M> {
     /// Copies in flight, by arrival time.
     in_flight: TimedQueue<M>,
     awaited: TimedQueue<M>,
+    /// Copies that a hold has caught in flight, by the time at which they would have arrived.
+    held_in_flight: TimedQueue<M>,
     /// Departed external frames, by handoff time.
     outbound: TimedQueue<M>,
     /// Frames on the external network, by expected arrival time.
@@ -231,6 +233,7 @@ impl<M: Clone> DirectedLink<M> {
             blocked: Vec::new(),
             in_flight: TimedQueue::default(),
             awaited: TimedQueue::default(),
+            held_in_flight: TimedQueue::default(),
             outbound: TimedQueue::default(),
             handed_off: TimedQueue::default(),
             repaired_at: TrueTime::ZERO,
@@ -350,13 +353,25 @@ impl<M: Clone> DirectedLink<M> {
             LinkStatus::Partitioned | LinkStatus::Held => self.block_copy(copy, effects),
             LinkStatus::Open { extra } => {
                 let leaves_at = at + extra + copy.jitter;
-                match copy.policy {
-                    DeliveryPolicy::External(_) => self.outbound.insert(leaves_at, copy),
-                    DeliveryPolicy::AwaitedDatagram => self.awaited.insert(leaves_at + self.latency, copy),
-                    _ => self.in_flight.insert(leaves_at + self.latency, copy),
+                if copy.policy.is_external() {
+                    self.outbound.insert(leaves_at, copy);
+                } else {
+                    self.schedule_arrival(leaves_at + self.latency, copy);
                 }
             }
         }
+    }
+
+    fn schedule_arrival(&mut self, at: TrueTime, copy: MessageCopy<M>) {
+        match copy.policy {
+            DeliveryPolicy::AwaitedDatagram => self.awaited.insert(at, copy),
+            _ => self.in_flight.insert(at, copy),
+        }
+    }
+
+    fn hold_in_flight(&mut self, due: TrueTime, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+        effects.push(LinkEffect::Held(copy.message.clone()));
+        self.held_in_flight.insert(due, copy);
     }
 
     fn block_copy(&mut self, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
@@ -407,18 +422,21 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     /// Records that the external network delivered frame `number`. `store` writes the received content into the
-    /// message.
+    /// message. The external network knows nothing of holds, so a frame that one has caught in flight is held from here.
     ///
     /// Does nothing if the frame has since been lost with its connection or receiver.
-    pub fn record_external_delivery(&mut self, number: u64, store: impl FnOnce(&mut M)) {
-        let Some(index) = self.handed_off.copies().position(|copy| copy.number == number) else {
-            return;
-        };
-
-        if let Some((due, mut copy)) = self.handed_off.0.remove(index) {
+    pub fn record_external_delivery(&mut self, number: u64, store: impl FnOnce(&mut M)) -> Vec<LinkEffect<M>> {
+        let mut effects = Vec::new();
+        let index = self.handed_off.copies().position(|copy| copy.number == number);
+        if let Some((due, mut copy)) = index.and_then(|index| self.handed_off.0.remove(index)) {
             store(&mut copy.message);
-            self.in_flight.insert(due, copy);
+            if self.state.status() == LinkStatus::Held {
+                self.hold_in_flight(due, copy, &mut effects);
+            } else {
+                self.in_flight.insert(due, copy);
+            }
         }
+        effects
     }
 
     /// Returns whether [`DirectedLink::expire`] would drop a frame.
@@ -465,6 +483,9 @@ impl<M: Clone> DirectedLink<M> {
         if previous.partitioned && !state.partitioned {
             self.repaired_at = now;
         }
+        if state.status() == LinkStatus::Held {
+            self.hold_arrivals_after(now, &mut effects);
+        }
 
         let was_blocked = previous.partitioned || previous.hold;
         if was_blocked && matches!(state.status(), LinkStatus::Open { .. }) {
@@ -475,6 +496,17 @@ impl<M: Clone> DirectedLink<M> {
         effects
     }
 
+    /// Holds the copies in flight that would arrive after `now`.
+    fn hold_arrivals_after(&mut self, now: TrueTime, effects: &mut Vec<LinkEffect<M>>) {
+        for end in [LinkEnd::Receiver, LinkEnd::Sender] {
+            let queue = &mut self.arrival_queue(end).0;
+            let arrived = queue.partition_point(|(at, _)| *at <= now);
+            for (due, copy) in queue.split_off(arrived) {
+                self.hold_in_flight(due, copy, effects);
+            }
+        }
+    }
+
     /// Starts a partition, dropping the copies that are in flight or held. Idle connections survive, as they do with
     /// TCP.
     fn start_partition(&mut self, now: TrueTime, effects: &mut Vec<LinkEffect<M>>) {
@@ -483,6 +515,14 @@ impl<M: Clone> DirectedLink<M> {
                 DeliveryPolicy::Segment(_) => self.blocked.push(copy),
                 DeliveryPolicy::External(_) => self.outbound.insert(now, copy),
                 _ => self.drop_copy(copy, DropReason::Partition, effects),
+            }
+        }
+
+        for (_, copy) in std::mem::take(&mut self.held_in_flight).0 {
+            if copy.policy.is_segment() {
+                self.blocked.push(copy);
+            } else {
+                self.drop_copy(copy, DropReason::Partition, effects);
             }
         }
 
@@ -499,6 +539,10 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Releases the blocked copies. After a partition, segments depart at their next retransmission.
     fn release(&mut self, now: TrueTime, previous: LinkState) {
+        for (due, copy) in std::mem::take(&mut self.held_in_flight).0 {
+            self.schedule_arrival(due.max(now), copy);
+        }
+
         let released = std::mem::take(&mut self.blocked);
 
         // The oldest segment of a stream determines when all of them are retransmitted.
@@ -629,6 +673,10 @@ impl<M: Clone> DirectedLink<M> {
         for arriving in [&mut self.in_flight, &mut self.awaited, &mut self.handed_off] {
             lost.extend(arriving.extract(|copy, at| is_lost(copy, Some(at))));
         }
+        lost.extend(
+            self.held_in_flight
+                .extract(|copy, _| is_lost(copy, Some(TrueTime::NEVER))),
+        );
 
         sort_by_key(&mut lost, |copy| copy.number);
         lost.into_iter()

@@ -312,8 +312,7 @@ impl Links {
     /// body.
     pub(crate) fn receive_external(&self, from: HostId, to: HostId, number: u64, body: ProtocolMessage) {
         self.with_link(from, to, |link, _| {
-            link.record_external_delivery(number, |packet| packet.body = body);
-            Vec::new()
+            link.record_external_delivery(number, |packet| packet.body = body)
         });
     }
 

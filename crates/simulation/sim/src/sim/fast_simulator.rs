@@ -168,7 +168,7 @@ pub(crate) fn run(
     runtime.enter(|| drop(spawn_local(run)));
 
     while controller.borrow().ended_at == ScenarioTime::NEVER {
-        check_continue()?;
+        runtime.with_clock(check_continue)?;
         runtime.run_for(CANCEL_CHECK_INTERVAL);
     }
 

@@ -55,6 +55,12 @@ impl OwnedRuntime {
         self.runtime.block_on(self.tasks.run_until(async { function() }))
     }
 
+    /// Calls `function` with the runtime's clock. Unlike [`Self::enter`], this runs no tasks.
+    pub(super) fn with_clock<T>(&self, function: impl FnOnce() -> T) -> T {
+        let _context = self.runtime.enter();
+        function()
+    }
+
     /// Advances the clock after a pause or stall. All timers that expired in the meantime fire immediately.
     pub(super) fn advance_clock(&self, elapsed: Duration) {
         // Unlike the runtime itself, its handle runs no tasks.

@@ -8,12 +8,13 @@ mod operator;
 mod raft_rules;
 mod random_sequence;
 
-use super::pattern_context::{FaultGuard, PatternContext};
+use super::pattern_context::{FaultGuard, PatternContext, RESOLUTION};
 use schism_faults::kinds::{Crash, DiskErrors, Hold, Isolate, Latency, Messages, OneWay, Pause, PowerLoss, SlowDisk};
 use schism_faults::pattern::FaultPattern;
 use schism_faults::sampler::FaultParameterSampler;
 use schism_faults::schedule::{MessageChaos, Target};
 use schism_trace::{Event, EventKind, HostId};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -124,10 +125,11 @@ impl Steps<'_, '_> {
             // Without reported roles, assume that the first candidate to get a response wins.
             let (candidate, voter) = self.wait_for_vote_request().await?;
             self.context.wait_for_peer_message(Some(voter)).await?;
+            self.let_message_arrive(voter, candidate).await;
             candidate
         };
 
-        // Cut off the winner, and restart its voters. Unlike a partition, a hold lets a vote that is in flight arrive.
+        // Cut off the winner, and restart its voters.
         let winner_hold = self.hold(winner);
         let mut voters = self.context.other_members(winner);
         voters.retain(|node| *node != self.leader);
@@ -154,7 +156,7 @@ impl Steps<'_, '_> {
         let crash = self.crash(self.leader);
         let (candidate, _) = self.wait_for_vote_request().await?;
 
-        let _hold = self.hold(candidate);
+        let _holds = self.hold_responses(candidate).await;
         drop(crash);
         self.context.wait_for_new_leader(candidate).await?;
         Some(())
@@ -573,6 +575,33 @@ impl<'a> Steps<'a, '_> {
             a: vec![self.target(node)],
             b: self.peer_targets(node),
         })
+    }
+
+    /// Waits until a message arrives that the last wait has seen leaving. A pattern sees an event one instant late.
+    async fn let_message_arrive(&self, from: HostId, to: HostId) {
+        let latency = self.context.sim_state.network().one_way_latency(from, to);
+        self.context.sleep(latency.saturating_sub(RESOLUTION)).await;
+    }
+
+    /// Holds the responses to the requests that `node` has just sent. Each link is held once its request has arrived.
+    async fn hold_responses(&self, node: HostId) -> Vec<FaultGuard<'a>> {
+        let mut peers_by_latency: BTreeMap<Duration, Vec<Target>> = BTreeMap::new();
+        for peer in self.context.peers(node) {
+            let latency = self.context.sim_state.network().one_way_latency(node, peer);
+            peers_by_latency.entry(latency).or_default().push(self.target(peer));
+        }
+
+        let mut elapsed = RESOLUTION;
+        let mut holds = Vec::new();
+        for (latency, peers) in peers_by_latency {
+            self.context.sleep(latency.saturating_sub(elapsed)).await;
+            elapsed = elapsed.max(latency);
+            holds.push(self.context.inject(Hold {
+                a: vec![self.target(node)],
+                b: peers,
+            }));
+        }
+        holds
     }
 
     /// Takes power from `node`. A power loss at a disk operation tears writes, and half of the others do.

@@ -132,7 +132,7 @@ const fn same_for_all(steps: &'static [(u64, Step)], expected: &'static str) -> 
     (steps, [expected; 3])
 }
 
-const TABLE: [Row; 22] = [
+const TABLE: [Row; 26] = [
     same_for_all(&[(0, Send(NONE))], "arrives 10"),
     same_for_all(&[(0, SendJittered)], "arrives 13"),
     // A message keeps the extra latency that applied when it departed, even if the latency changes while it is in
@@ -194,7 +194,34 @@ const TABLE: [Row; 22] = [
         &[(0, SetState(HELD)), (0, Send(LATE)), (100, SetState(SLOW))],
         "late by 30, held 30, arrives 117",
     ),
-    same_for_all(&[(0, Send(NONE)), (5, SetState(HELD))], "arrives 10"),
+    // A message in flight arrives when the hold ends, but no earlier than without it.
+    same_for_all(
+        &[(0, Send(NONE)), (5, SetState(HELD)), (100, SetState(OPEN))],
+        "held 5, arrives 100",
+    ),
+    same_for_all(
+        &[(0, Send(NONE)), (5, SetState(HELD)), (7, SetState(OPEN))],
+        "held 5, arrives 10",
+    ),
+    same_for_all(&[(0, Send(NONE)), (10, SetState(HELD))], "arrives 10"),
+    (
+        &[
+            (0, Send(NONE)),
+            (5, SetState(HELD)),
+            (50, SetState(BOTH)),
+            (100, SetState(OPEN)),
+        ],
+        ["held 5, partition 50", "held 5, arrives 210", "held 5, partition 50"],
+    ),
+    (
+        &[
+            (0, Send(NONE)),
+            (5, SetState(HELD)),
+            (50, ReceiverCrashes),
+            (100, SetState(OPEN)),
+        ],
+        ["held 5, crash 50", "held 5, arrives 100", "held 5, crash 50"],
+    ),
     // A copy that departs at the instant of a link change sees the new state.
     same_for_all(
         &[(0, Send(LATE)), (30, SetState(HELD)), (100, SetState(OPEN))],

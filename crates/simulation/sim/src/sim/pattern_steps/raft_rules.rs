@@ -55,14 +55,13 @@ impl<'a> Steps<'a, '_> {
         let _isolation = self.isolate(self.leader);
         loop {
             let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
-            // The requests are in flight, so only the responses are held.
-            let hold = self.hold(candidate);
+            let holds = self.hold_responses(candidate).await;
 
             // After a split vote, try the next campaign.
             let voter = self.wait_for_vote(candidate, MAX_ROUND_TRIPS, |_| true).await;
             if voter.is_some() {
                 self.wait_for_campaign(|node| node == candidate).await?;
-                drop(hold);
+                drop(holds);
                 self.context.wait_for_new_leader(self.leader).await?;
                 return Some(());
             }
@@ -127,6 +126,7 @@ impl<'a> Steps<'a, '_> {
     /// Exposes a leader that counts acknowledgements from an earlier term, or keeps its `matchIndex`.
     pub(super) async fn stale_acks(&mut self) -> Option<()> {
         let (leader, follower) = self.context.wait_for_peer_message(Some(self.leader)).await?;
+        self.let_message_arrive(leader, follower).await;
         let _hold = self.hold_between(leader, follower);
         let voter = self.other_than([leader, follower]);
         let _partition = self.partition(voter, follower);
