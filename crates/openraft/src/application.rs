@@ -58,7 +58,7 @@ pub trait Application: Sized + 'static {
     /// Returns the configuration with which the application starts openraft.
     ///
     /// The test shortens its times and lowers its limits, so that a run of seconds has elections and snapshots, and lists
-    /// these changes in its summary. With `None`, it starts from openraft's defaults, with and without pre-vote.
+    /// these changes in its summary. It keeps all other options. `None` stands for openraft's defaults.
     fn config(&self) -> Option<openraft::Config> {
         None
     }
@@ -83,7 +83,8 @@ pub trait Application: Sized + 'static {
     }
 
     /// Encodes a message as the application's network does, and returns the decoded copy, which the peer then gets. `None`
-    /// passes the original on. The test fails unless both have the same `Debug` text.
+    /// passes the original on. The test fails unless both have the same `Debug` text. Without this method, entries that
+    /// implement serde's traits must survive JSON, MessagePack or postcard.
     ///
     /// With openraft's feature `serde`, `T` implements serde's traits. It is one of openraft's requests or responses, or the
     /// vote or the metadata of a snapshot.

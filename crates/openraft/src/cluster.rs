@@ -1,6 +1,7 @@
 //! An application as a system under test.
 
 use crate::application::Application;
+use crate::entry_serialization::EntryCheck;
 use crate::message_table::MessageTable;
 use crate::node_process::{self, OperationReply, OperationRequest};
 use crate::observations::OperationResult;
@@ -47,9 +48,10 @@ struct ApplicationCluster<A: Application, S> {
 pub(crate) fn instantiate<A: Application>(
     application: A,
     storage: impl Storage<A>,
+    check_entry: Option<EntryCheck<A>>,
     settings: &RunSettings,
 ) -> SystemInstance {
-    let run = Rc::new(RunState::new(application, settings));
+    let run = Rc::new(RunState::new(application, check_entry, settings));
     SystemInstance::from(ApplicationCluster {
         messages: MessageTable::new(run.clone()),
         run,
@@ -126,9 +128,15 @@ impl<A: Application, S: Storage<A>> ApplicationCluster<A, S> {
 
 impl<A: Application, S: Storage<A>> Cluster for ApplicationCluster<A, S> {
     fn properties(&self) -> SystemProperties {
+        let availability = if self.run.is_available_during_faults {
+            PromisedAvailability::WithMajority
+        } else {
+            PromisedAvailability::AfterFaults
+        };
+
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            availability: PromisedAvailability::WithMajority,
+            availability,
             needs_warm_up: false,
             exposes_state: true,
             // The checks of Raft's own invariants include election safety.
@@ -183,12 +191,12 @@ impl<A: Application, S: Storage<A>> Cluster for ApplicationCluster<A, S> {
     }
 
     fn external_failure(&self) -> Option<String> {
-        if schism_interpose::spawned_thread_count() == 0 {
-            return None;
+        if schism_interpose::spawned_thread_count() > 0 {
+            return Some(format!(
+                "the application has started a thread, which the seed does not control; {THREAD_REMEDY}"
+            ));
         }
-        Some(format!(
-            "the application has started a thread, which the seed does not control; {THREAD_REMEDY}"
-        ))
+        self.run.durability.describe_real_file()
     }
 
     fn thread_remedy(&self) -> &'static str {
@@ -219,7 +227,7 @@ impl<A: Application, S: Storage<A>> SystemUnderTest for ApplicationCluster<A, S>
     }
 
     fn untested_features(&self) -> BTreeMap<String, String> {
-        let reason = self.run.untested_durability.get();
+        let reason = self.run.durability.describe_untested();
         reason
             .map(|reason| ("durability".to_owned(), reason.to_owned()))
             .into_iter()

@@ -28,7 +28,13 @@ pub(crate) fn check(config: &Config) -> Result<(), String> {
     }
 }
 
-/// Returns the configuration of the nodes of `deployment`. Every setting that it changes in `own` must be in [`settings`].
+/// Returns whether nodes with `config` hold a pre-vote before an election.
+pub(crate) fn has_pre_vote(config: &Config) -> bool {
+    config.enable_pre_vote == Some(true)
+}
+
+/// Returns the configuration of the nodes of `deployment`. It differs from `own` only in times and sizes, all of which must
+/// be in [`settings`].
 ///
 /// # Panics
 /// Panics unless `own` passes [`check`].
@@ -56,8 +62,7 @@ pub(crate) fn for_run(own: &Config, deployment: &Deployment) -> Config {
         api_batch_linger_ms: own.api_batch_linger_ms.map(scale),
         removed_leader_step_down: match own.removed_leader_step_down {
             StepDownPolicy::After(delay_ms) => StepDownPolicy::After(scale(delay_ms)),
-            // The application would make it step down.
-            StepDownPolicy::Never => case.removed_leader_step_down.clone(),
+            StepDownPolicy::Never => StepDownPolicy::Never,
         },
 
         max_payload_entries: own.max_payload_entries.min(case.max_payload_entries),
@@ -70,9 +75,6 @@ pub(crate) fn for_run(own: &Config, deployment: &Deployment) -> Config {
         *entries = case_entries.min(*entries);
         config.max_in_snapshot_log_to_keep = own.max_in_snapshot_log_to_keep.min(case.max_in_snapshot_log_to_keep);
         config.purge_batch_size = own.purge_batch_size.min(*entries);
-    }
-    if deployment.pre_vote == Some(true) {
-        config.enable_pre_vote = Some(true);
     }
 
     config.validate().expect("scaling should keep a configuration valid")
@@ -95,7 +97,7 @@ impl fmt::Display for Value {
 }
 
 /// Returns the settings that [`for_run`] may change, by name.
-fn settings(config: &Config) -> [(&'static str, Value); 14] {
+fn settings(config: &Config) -> [(&'static str, Value); 13] {
     use Value::{Number, Text};
 
     let unset = || Text("none".to_owned());
@@ -108,7 +110,6 @@ fn settings(config: &Config) -> [(&'static str, Value); 14] {
         StepDownPolicy::After(delay_ms) => Some(delay_ms),
         StepDownPolicy::Never => None,
     };
-    let has_pre_vote = config.enable_pre_vote == Some(true);
 
     [
         ("heartbeat_interval", Number(config.heartbeat_interval)),
@@ -130,7 +131,6 @@ fn settings(config: &Config) -> [(&'static str, Value); 14] {
             Number(config.max_in_snapshot_log_to_keep),
         ),
         ("purge_batch_size", Number(config.purge_batch_size)),
-        ("enable_pre_vote", Text(has_pre_vote.to_string())),
     ]
 }
 
@@ -187,6 +187,7 @@ mod tests {
             suppression_percent in 0..100u64,
             limits in [1..10_000u64, 1..10_000u64, 0..10_000u64, 1..10_000u64],
             switches: [Option<bool>; 4],
+            step_down_ms in proptest::option::of(0..5000u64),
         ) -> Config {
             let election_timeout_min = heartbeat_interval + margins[0];
             let election_timeout_max = election_timeout_min + margins[1];
@@ -201,6 +202,7 @@ mod tests {
                 snapshot_policy: SnapshotPolicy::LogsSinceLast(limits[1]),
                 max_in_snapshot_log_to_keep: limits[2],
                 purge_batch_size: limits[3],
+                removed_leader_step_down: step_down_ms.map_or(StepDownPolicy::Never, StepDownPolicy::After),
                 enable_pre_vote: switches[0],
                 enable_leader_restore: switches[1],
                 enable_relaxed_read: switches[2],
@@ -219,7 +221,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_changed_setting_is_listed(own in configs(), pre_vote: Option<bool>) {
+        fn only_numbers_change_and_each_is_listed(own in configs(), pre_vote: Option<bool>) {
             let mut run = ScenarioBuilder::new(3).settings;
             run.pre_vote = pre_vote;
             run.snapshot_entries = Some(4);
@@ -234,6 +236,9 @@ mod tests {
             for (name, value) in fields(&own) {
                 let is_listed = descriptions.iter().any(|text| text.starts_with(&format!("{name} ")));
                 prop_assert_eq!(is_listed, tested[&name] != value, "{}", name);
+
+                let is_number = value.contains(|character: char| character.is_ascii_digit());
+                prop_assert!(is_number || !is_listed, "{}", name);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use schism_sim::host::Host;
 use std::any::Any;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -13,6 +13,16 @@ pub struct Disk {
     subdirectory: Option<String>,
     /// The directory, once the application has asked for it.
     dir: OnceCell<PathBuf>,
+    keeps_values: Cell<bool>,
+}
+
+/// The parts of a [`Disk`] for which the application has asked.
+#[derive(Clone, Copy)]
+pub(crate) struct DiskUse {
+    /// [`Disk::dir`], which is itself subject to disk faults.
+    pub has_files: bool,
+    /// [`Disk::keep`].
+    pub keeps_values: bool,
 }
 
 /// The process in which the storage runs.
@@ -41,16 +51,20 @@ impl Disk {
             location,
             subdirectory: subdirectory.map(str::to_owned),
             dir: OnceCell::new(),
+            keeps_values: Cell::new(false),
         }
     }
 
-    /// Returns whether the application has asked for the directory, which is itself subject to disk faults.
-    pub(crate) fn has_files(&self) -> bool {
-        self.dir.get().is_some()
+    pub(crate) fn usage(&self) -> DiskUse {
+        DiskUse {
+            has_files: self.dir.get().is_some(),
+            keeps_values: self.keeps_values.get(),
+        }
     }
 
     /// Returns the node's data directory. A crash keeps all writes, but destructors cannot add
     /// any. A power loss discards or tears the unsynced ones, and can interrupt any write or sync. These can also fail.
+    /// The test does not pass if the log is in other files, or if the storage syncs one.
     ///
     /// # Panics
     /// Panics if this machine lacks FUSE or user namespaces. The test then fails with the remedy.
@@ -79,6 +93,7 @@ impl Disk {
     /// outlives the process of the storage.
     pub fn keep<T: Clone + 'static>(&self, name: &str, create: impl FnOnce() -> T) -> T {
         let host = self.host();
+        self.keeps_values.set(true);
         let key = KeptKey {
             wipe_count: host.disk_wipe_count(),
             subdirectory: self.subdirectory.clone(),

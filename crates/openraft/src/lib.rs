@@ -63,6 +63,8 @@ mod commands;
 mod committed_log;
 mod config;
 mod disk;
+mod durability;
+mod entry_serialization;
 mod members;
 mod message_table;
 mod node;
@@ -95,11 +97,25 @@ pub use schism_raft_network::SupportedTypeConfig;
 /// The items to which the test attribute expands.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::__run_test_in_process as run_test_in_process;
     pub use crate::__run_test_with_threads as run_test_with_threads;
+    pub use crate::entry_serialization::{SerdeProbe, WithoutSerde};
     pub use crate::test_entry::run_test;
     #[cfg(feature = "threads")]
     pub use crate::threads::entry as threads;
     pub use schism_service::TestLocation;
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __run_test_in_process {
+    ($location:expr, $cases:expr, $factory:expr) => {{
+        #[allow(unused_imports)]
+        use $crate::__private::WithoutSerde as _;
+
+        let check_entry = $crate::__private::SerdeProbe::new($factory).entry_check();
+        $crate::__private::run_test($location, $cases, $factory, check_entry)
+    }};
 }
 
 #[cfg(feature = "threads")]

@@ -34,9 +34,6 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 
-const NO_FILES: &str = "no file was simulated (use `Disk::dir`)";
-const LOG_OUTSIDE_DISK: &str = "no file of the log was simulated (keep it in `Disk::dir`)";
-
 /// A client's request.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct OperationRequest {
@@ -111,11 +108,10 @@ impl<A: Application> NodeProcess<A> {
             return Err(reason.into());
         };
 
-        let OpenStorage {
-            log,
-            machine,
-            has_files,
-        } = storage.open(run.application, &host, None).await?;
+        if storage.is_in_process() {
+            run.durability.observe_thread();
+        }
+        let OpenStorage { log, machine, disk_use } = storage.open(run.application, &host, None).await?;
 
         let network = Network::new(messages.transport(host.clone()));
         let transport = network.transport().clone();
@@ -123,17 +119,21 @@ impl<A: Application> NodeProcess<A> {
             Observer::new(host.clone(), move |id| transport.address(id)).with_storage_delay(run.storage_delay);
         let machine = RecordedStateMachine::new(machine, host.clone(), observer.clone(), run.clone());
         let mut log = observer.wrap_log(log);
-        if has_files {
+        if disk_use.has_files {
             log = log.without_disk_faults();
         }
 
-        let earlier_syncs = count_syncs(&host);
-        let campaigns = founding::write_first_entry(&mut log, &id, run.members.founders()).await?;
-        // A node that campaigns has just flushed its first entry. Without disk faults, a directory may be in memory.
-        if campaigns && host.sim_state().expects_disk_faults() && count_syncs(&host) == earlier_syncs {
-            let reason = if has_files { LOG_OUTSIDE_DISK } else { NO_FILES };
-            run.untested_durability.set(Some(reason));
-        }
+        // Without disk faults, the directory of a separate process is in memory, and its syncs are not counted.
+        let counts_syncs = storage.is_in_process() || host.sim_state().expects_disk_faults();
+        let (first_founder, _) = run.members.first();
+        let first_append = founding::write_first_entry(&mut log, &id, run.members.founders());
+        let campaigns = if counts_syncs && id == *first_founder {
+            run.durability
+                .observe_first_append(&host, disk_use, first_append)
+                .await?
+        } else {
+            first_append.await?
+        };
 
         let raft = Raft::new(id, run.config.clone(), network.clone(), log, machine).await?;
         if campaigns {
@@ -301,14 +301,4 @@ impl<A: Application> NodeProcess<A> {
         let hint = responsive_leader(&self.node.raft).map(|leader| self.network.transport().address(&leader));
         ClientReply::Refused { hint }.into()
     }
-}
-
-#[cfg(target_os = "linux")]
-fn count_syncs(host: &Host) -> u64 {
-    host.data_dir_sync_count()
-}
-
-#[cfg(not(target_os = "linux"))]
-fn count_syncs(_: &Host) -> u64 {
-    0
 }

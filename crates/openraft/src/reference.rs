@@ -26,6 +26,11 @@ enum ReferenceError {
         entry: String,
         state: String,
     },
+    #[error(
+        "the entry at index {index} does not survive serde in JSON, MessagePack or postcard; if your network has \
+         another format, override `round_trip`\n{difference}"
+    )]
+    Serialization { index: usize, difference: String },
     #[error("the reference state machine, which has no faults, has failed: {0}")]
     Storage(#[from] io::Error),
     #[error("the reference state machine, which has no faults, panicked at {0}")]
@@ -58,6 +63,10 @@ async fn follow_log<A: Application>(
     let mut index = 0;
     loop {
         let entry = run.committed.entry(index).await;
+        if let Some(check) = run.check_entry {
+            check(&entry).map_err(|difference| ReferenceError::Serialization { index, difference })?;
+        }
+
         // A state machine may keep its values in the log.
         log.append([entry.clone()], IOFlushed::noop()).await?;
 

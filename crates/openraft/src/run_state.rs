@@ -2,6 +2,8 @@
 
 use crate::application::{Application, Command};
 use crate::committed_log::CommittedLog;
+use crate::durability::Durability;
+use crate::entry_serialization::EntryCheck;
 use crate::members::Members;
 use crate::observations::Observations;
 use crate::snapshot_diagnosis::SnapshotDiagnosis;
@@ -12,7 +14,8 @@ use schism_scenario::{RunSettings, SimplifiedCommand};
 use schism_sim::executor::process_table::{NodePanic, PanicOrigin};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +23,8 @@ use std::time::Duration;
 pub(crate) struct RunState<A: Application> {
     pub application: &'static A,
     pub config: Arc<Config>,
+    /// Whether the configuration lets Raft serve during the faults of this run.
+    pub is_available_during_faults: bool,
     pub storage_delay: Duration,
     pub members: Members<A::Config>,
     /// Returns the command for a seed and an operation.
@@ -27,30 +32,36 @@ pub(crate) struct RunState<A: Application> {
     pub observations: RefCell<Observations<A::State>>,
     pub committed: CommittedLog<A::Config>,
     pub diagnosis: SnapshotDiagnosis<A>,
-    /// The reason why power losses cannot affect the log, if that is so.
-    pub untested_durability: Cell<Option<&'static str>>,
+    pub durability: Rc<Durability>,
+    /// The check of each committed entry, if the test has one.
+    pub check_entry: Option<EntryCheck<A>>,
     /// The first failure of the invariant, of the reference state machine, or of the serialization of a message.
     pub failure: OnceCell<NodePanic>,
 }
 
 impl<A: Application> RunState<A> {
-    pub(crate) fn new(application: A, settings: &RunSettings) -> RunState<A> {
+    pub(crate) fn new(application: A, check_entry: Option<EntryCheck<A>>, settings: &RunSettings) -> RunState<A> {
         // The strategy may borrow the application. Each run has its own process, so nothing accumulates.
         let application: &'static A = Box::leak(Box::new(application));
         let strategy = application.commands();
         let simplified: Vec<SimplifiedCommand> = settings.simplified_commands.clone();
 
         let deployment = Deployment::new(settings);
+        let config = config::for_run(&application.config().unwrap_or_default(), &deployment);
+        // The settings only say what the case needs. The nodes keep the application's choice.
+        let needs_pre_vote = deployment.pre_vote == Some(true);
         RunState {
             application,
-            config: Arc::new(config::for_run(&application.config().unwrap_or_default(), &deployment)),
+            is_available_during_faults: config::has_pre_vote(&config) || !needs_pre_vote,
+            config: Arc::new(config),
             storage_delay: deployment.storage_delay,
             members: Members::new(deployment.nodes().count(), |number| application.node(number)),
             command: Box::new(move |seed, operation| commands::generate(&strategy, seed, operation, &simplified)),
             observations: RefCell::default(),
             committed: CommittedLog::new(),
             diagnosis: SnapshotDiagnosis::new(),
-            untested_durability: Cell::new(None),
+            durability: Rc::default(),
+            check_entry,
             failure: OnceCell::new(),
         }
     }

@@ -1,7 +1,7 @@
 //! The ways in which the application's storage can run.
 
 use crate::application::Application;
-use crate::disk::{Disk, Location};
+use crate::disk::{Disk, DiskUse, Location};
 use crate::state_machine::StateMachine;
 use openraft::storage::RaftLogStorage;
 use schism_sim::host::Host;
@@ -19,14 +19,16 @@ pub(crate) trait Storage<A: Application>: Clone + Send + Sync + 'static {
         host: &Host,
         subdirectory: Option<&str>,
     ) -> io::Result<OpenStorage<A, Self::Log>>;
+
+    /// Returns whether the storage runs on the simulator's thread.
+    fn is_in_process(&self) -> bool;
 }
 
 /// The result of [`Storage::open`].
 pub(crate) struct OpenStorage<A: Application, L> {
     pub log: L,
     pub machine: StateMachine<A>,
-    /// See [`Disk::has_files`].
-    pub has_files: bool,
+    pub disk_use: DiskUse,
 }
 
 /// Runs the storage on the simulator's thread.
@@ -48,7 +50,11 @@ impl<A: Application> Storage<A> for InProcess {
         Ok(OpenStorage {
             log,
             machine: StateMachine::Local(machine),
-            has_files: disk.has_files(),
+            disk_use: disk.usage(),
         })
+    }
+
+    fn is_in_process(&self) -> bool {
+        true
     }
 }

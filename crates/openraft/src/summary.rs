@@ -1,10 +1,10 @@
 //! What a test that has passed says about itself.
 
+use schism_disk::crash_model::CrashModel;
 use schism_faults::kinds::FaultKindId;
 use schism_property_tests::Coverage;
 use schism_report::terminal_style::wrap_with_prefix;
 use schism_scenario::CoveragePoint;
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// The coverage points that the summary counts.
@@ -32,10 +32,11 @@ pub(crate) struct Summary {
     pub power_losses: ScheduleCounts,
     pub slow_installations: ScheduleCounts,
     pub excluded_faults: Vec<FaultKindId>,
-    pub untested_features: BTreeMap<String, String>,
+    pub crash_model: CrashModel,
     pub has_own_config: bool,
     pub changed_settings: Vec<String>,
     pub has_snapshots: bool,
+    pub has_pre_vote: bool,
     pub serializes_messages: bool,
 }
 
@@ -68,10 +69,7 @@ impl Summary {
     fn list_untested(&self) -> Vec<String> {
         let mut untested = Vec::new();
 
-        for (feature, reason) in &self.untested_features {
-            untested.push(format!("{feature}, because {reason}"));
-        }
-        if untested.is_empty() && self.power_losses.inconclusive > self.power_losses.passed {
+        if self.power_losses.inconclusive > self.power_losses.passed {
             untested.push("most of the enumerated power losses, which were inconclusive".to_owned());
         }
 
@@ -81,8 +79,17 @@ impl Summary {
             untested.push("a snapshot installation that outlasts an election".to_owned());
         }
 
+        if !self.has_pre_vote {
+            untested.push("availability during long partitions, which needs `enable_pre_vote`".to_owned());
+        }
+        // Clock faults do not change the rate of tokio's timers, which openraft uses.
+        untested.push("lease reads under clock drift".to_owned());
+
+        if self.crash_model != CrashModel::Posix {
+            untested.push("syncs of directories (see `crash_model`)".to_owned());
+        }
         if !self.serializes_messages {
-            untested.push("the serialization of messages (see `round_trip`)".to_owned());
+            untested.push("the wire format of messages (see `round_trip`)".to_owned());
         }
         if !self.excluded_faults.is_empty() {
             let names: Vec<String> = self.excluded_faults.iter().map(ToString::to_string).collect();

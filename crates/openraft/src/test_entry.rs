@@ -2,6 +2,7 @@
 
 use crate::application::Application;
 use crate::config::{self, ChangedSettings};
+use crate::entry_serialization::EntryCheck;
 use crate::members::FIRST_NUMBER;
 use crate::storage::{InProcess, Storage};
 use crate::summary::{ScheduleCounts, Summary};
@@ -22,11 +23,8 @@ use schism_search::failure::FailureFiles;
 use schism_search::runner::{Capture, RunSummary, Runner};
 use schism_search::test_options::TestOptions;
 use schism_service::{SearchRunner, TestLocation, TestSettings};
-use schism_sim::host::lock;
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 /// The schedules that every test runs after its generated cases.
 const SMALL_SCHEDULES: &str = "nodes=3,phases=1,links=partitions,restarts";
@@ -55,8 +53,13 @@ const SLOW_INSTALLATION_FAULTS: [FaultKindId; 2] = [FaultKindId::SlowDisk, Fault
 ///
 /// # Panics
 /// Panics if the test fails, after printing a report to stderr.
-pub fn run_test<A: Application>(location: TestLocation, cases: u32, factory: fn() -> A) {
-    run_test_with(InProcess, location, cases, factory);
+pub fn run_test<A: Application>(
+    location: TestLocation,
+    cases: u32,
+    factory: fn() -> A,
+    check_entry: Option<EntryCheck<A>>,
+) {
+    run_test_with(InProcess, location, cases, factory, check_entry);
 }
 
 /// Like [`run_test`], with any way to run the storage.
@@ -65,9 +68,15 @@ pub(crate) fn run_test_with<A: Application>(
     location: TestLocation,
     cases: u32,
     factory: fn() -> A,
+    check_entry: Option<EntryCheck<A>>,
 ) {
     let test = TestSettings::new(location, "small-cluster");
-    let instantiate = move |settings: &_| cluster::instantiate(factory(), storage.clone(), settings);
+    let instantiate = move |settings: &_| {
+        let application = factory();
+        // The application's own format takes the place of those that the check tries.
+        let check_entry = check_entry.filter(|_| !serializes_messages(&application));
+        cluster::instantiate(application, storage.clone(), check_entry, settings)
+    };
 
     test.run_search(instantiate.clone(), |runner| {
         if !cfg!(all(target_os = "linux", target_env = "gnu")) {
@@ -87,8 +96,8 @@ pub(crate) fn run_test_with<A: Application>(
             declaration: declared_system(&*instantiate(&ScenarioBuilder::new(3).settings).cluster),
             crash_model: application.crash_model(),
             has_snapshots: config.snapshot_policy != SnapshotPolicy::Never,
+            has_pre_vote: config::has_pre_vote(&config),
             changed_settings: ChangedSettings::new(config),
-            untested_features: Mutex::default(),
             has_own_config,
             serializes_messages: serializes_messages(&application),
             simplify: &simplify,
@@ -115,10 +124,9 @@ struct TestedApplication<'a> {
     declaration: DeclaredSystem,
     crash_model: CrashModel,
     has_snapshots: bool,
+    has_pre_vote: bool,
     has_own_config: bool,
     changed_settings: ChangedSettings,
-    /// What some run could not test, with the reason.
-    untested_features: Mutex<BTreeMap<String, String>>,
     serializes_messages: bool,
     simplify: &'a SimplifyCommands<'a>,
 }
@@ -157,10 +165,11 @@ impl TestedApplication<'_> {
             power_losses,
             slow_installations,
             excluded_faults,
-            untested_features: lock(&self.untested_features).clone(),
+            crash_model: self.crash_model,
             has_own_config: self.has_own_config,
             changed_settings: self.changed_settings.describe(),
             has_snapshots: self.has_snapshots,
+            has_pre_vote: self.has_pre_vote,
             serializes_messages: self.serializes_messages,
         };
         // libtest hides what a passing test prints with `eprintln!`. The summary is informational, so errors are ignored.
@@ -202,9 +211,7 @@ fn needs_any(schedule: &Schedule, kinds: &[FaultKindId]) -> bool {
 impl Runner for &TestedApplication<'_> {
     fn run(&self, spec: &RunSpec, capture: Capture) -> Result<RunSummary, RunError> {
         self.changed_settings.add_run(&spec.settings);
-        let run = self.runner.run(spec, capture)?;
-        lock(&self.untested_features).extend(run.outcome.untested_features.clone());
-        Ok(run)
+        self.runner.run(spec, capture)
     }
 }
 
@@ -231,9 +238,7 @@ impl TestedSystem for TestedApplication<'_> {
 
     fn configure(&self, settings: &mut RunSettings, schedule: &Schedule) {
         settings.crash_model = Some(self.crash_model);
-        if self.has_own_config {
-            settings.pre_vote = Some(schedule.needs_pre_vote());
-        }
+        settings.pre_vote = Some(schedule.needs_pre_vote());
     }
 
     fn write_html_report(&self, spec: &RunSpec, recording: &Path) -> Option<PathBuf> {

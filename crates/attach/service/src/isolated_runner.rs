@@ -44,6 +44,9 @@ const REPLY_EXTENSION: &str = "reply";
 /// The extension of the file to which the child's watchdog appends a byte at each poll.
 const HEARTBEAT_EXTENSION: &str = "heartbeat";
 
+const REAL_SOCKET_MESSAGE: &str = "the code under test tried to create a real socket, which no fault would affect; use \
+    `schism::net` instead of `tokio::net` or `std::net`, or run the service's binary with `Program`";
+
 /// Whether a node of this process has started an unmodified program.
 pub(crate) static RUNS_PROGRAMS: AtomicBool = AtomicBool::new(false);
 
@@ -196,13 +199,14 @@ impl IsolatedRunner {
         #[cfg(target_os = "linux")]
         schism_sim::disk::linux_namespaces::end_with_parent(request.parent);
         if let Some(root) = &request.data_dirs {
-            data_dir::connect_to_parent(root).expect("the standard input should be replaceable");
+            data_dir::connect_to_parent(root).expect("the data directories should have a place");
         }
 
         if request.visibility == Visibility::Output {
             output_attribution::enable_output_tags();
         }
         schism_interpose::reject_lookups(is_node_name);
+        schism_interpose::reject_sockets();
 
         let heartbeats = File::create(path.with_extension(HEARTBEAT_EXTENSION));
         let mut heartbeats = heartbeats.expect("the request directory should be writable");
@@ -212,6 +216,9 @@ impl IsolatedRunner {
         };
 
         let mut result = self.run_on_thread(request, send_heartbeat);
+        if schism_interpose::has_rejected_socket() {
+            result = Err(RunError::new(ErrorClass::UnusableSystem, REAL_SOCKET_MESSAGE));
+        }
         if let Some(name) = schism_interpose::rejected_lookup() {
             let message = format!(
                 "the service asked the operating system to resolve `{name}`, which exists only in the simulation; \

@@ -226,14 +226,16 @@ impl TestDriver {
     /// Runs the seeds of the test's scenario.
     pub(crate) fn search_seeds(&self) -> Result<(), TestFailure> {
         let is_single_seed = is_single_seed();
-        let default_seeds = SeedRange::with_count(self.settings().seeds);
-        let seeds = self.options.seeds.unwrap_or(default_seeds);
-
         let instance = (self.runner.factory)(self.input.settings())?;
         let generator = create_generator(self.input.clone(), &*instance.target.cluster, &|spec| {
             self.measure(spec)
         })?;
         let rule = self.tally_rule(&generator, instance, is_single_seed);
+
+        // Each seed of an enumeration is one schedule, and a pass needs all of them.
+        let schedule_count = generator.schedule_bound().map_or(0, |bound| bound.count());
+        let default_seeds = SeedRange::with_count(self.settings().seeds.max(schedule_count));
+        let seeds = self.options.seeds.unwrap_or(default_seeds);
 
         let first_seed = seeds.iter().start;
         let cases = SeedCases {

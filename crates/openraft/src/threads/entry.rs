@@ -6,6 +6,7 @@ use super::protocol::{Codec, EncodableSnapshot};
 use super::server::{self, CloneFunction};
 use super::state_machine_proxy::StateMachineProxy;
 use crate::application::{Application, SnapshotData};
+use crate::disk::DiskUse;
 use crate::state_machine::StateMachine;
 use crate::storage::{OpenStorage, Storage};
 use crate::test_entry::run_test_with;
@@ -44,7 +45,9 @@ where
         test: location.libtest_name(),
         codec,
     };
-    run_test_with(storage, location, cases, factory);
+    // Entries are serialized on their way to the storage, and compared when it returns them.
+    let check_entry = None;
+    run_test_with(storage, location, cases, factory, check_entry);
 }
 
 /// Runs the storage in a simulated process.
@@ -73,8 +76,15 @@ impl<A: Application> Storage<A> for OwnProcess<A> {
         Ok(OpenStorage {
             log: LogProxy::new(connection.clone()),
             machine: StateMachine::Remote(StateMachineProxy::new(connection, self.codec)),
-            has_files,
+            disk_use: DiskUse {
+                has_files,
+                keeps_values: false,
+            },
         })
+    }
+
+    fn is_in_process(&self) -> bool {
+        false
     }
 }
 

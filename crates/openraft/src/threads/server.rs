@@ -85,7 +85,7 @@ pub(super) fn serve<A: Application>(
             wait_for_end()
         }
     };
-    outbox::complete(OPEN_ID, Ok(encode(&disk.has_files())));
+    outbox::complete(OPEN_ID, Ok(encode(&disk.usage().has_files)));
 
     let machine: Shared<_> = Arc::new(machine.into());
     let (inspections, requested_inspections) = mpsc::channel();

@@ -35,7 +35,7 @@ impl FlusherKind {
 }
 
 /// Moves the last state to a new file, because it may not be durable in the old one.
-fn recover(dir: &Path) -> io::Result<(PersistentState, File)> {
+pub(crate) fn recover(dir: &Path) -> io::Result<(PersistentState, File)> {
     let path = dir.join("state");
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -55,7 +55,7 @@ fn recover(dir: &Path) -> io::Result<(PersistentState, File)> {
 }
 
 /// A line has a separator at both ends, because a failed write can precede it, and a torn one can follow it.
-fn to_line(state: &PersistentState) -> Vec<u8> {
+pub(crate) fn to_line(state: &PersistentState) -> Vec<u8> {
     let mut line = vec![b'\n'];
     serde_json::to_writer(&mut line, state).unwrap();
     line.push(b'\n');

@@ -1,5 +1,6 @@
 //! The store as an [`Application`].
 
+use crate::log_places::{LogPlace, PLACE_VAR, REAL_DIR_VAR};
 use crate::store::{Bug, LARGE_VALUE, Put, Store, TypeConfig, Values};
 use crate::{BUG_VAR, assert_passes, assert_reports, between, injected_bug, test_command};
 use openraft::raft::linearizable_read::LinearizerOption;
@@ -41,6 +42,11 @@ impl Application for KeyValueStore {
     }
 
     async fn open(&self, disk: &Disk) -> io::Result<(Store, Store)> {
+        if let Some(place) = LogPlace::from_env() {
+            let store = place.open(disk)?;
+            return Ok((store.clone(), store));
+        }
+
         let is_replacement = disk.keep("is replacement", || HAS_DATA.load(Ordering::Relaxed));
         if self.0 == Some(Bug::CannotOpenNewDisk) && is_replacement {
             return Err(io::Error::other("the file is not a database"));
@@ -49,10 +55,6 @@ impl Application for KeyValueStore {
         if self.0 == Some(Bug::FailsOnlyOnce) && is_replacement {
             let is_first_time = File::create_new(std::env::var(MARKER_VAR).unwrap()).is_ok();
             assert!(!is_first_time);
-        }
-
-        if self.0 == Some(Bug::LogOutsideDisk) {
-            File::create(disk.dir().join("state"))?.sync_all()?;
         }
 
         let store = Store::open(disk.keep("store", Default::default), self.0);
@@ -79,7 +81,10 @@ impl Application for KeyValueStore {
             ..Config::default()
         };
         match std::env::var(CONFIG_VAR).ok()?.as_str() {
-            "relaxed reads" => config.enable_relaxed_read = Some(true),
+            "relaxed reads" => {
+                config.enable_relaxed_read = Some(true);
+                config.enable_pre_vote = Some(true);
+            }
             "no snapshots" => config.snapshot_policy = SnapshotPolicy::Never,
             "manual step-down" => config.removed_leader_step_down = StepDownPolicy::Never,
             "no elections" => config.enable_elect = false,
@@ -96,6 +101,10 @@ impl Application for KeyValueStore {
     }
 
     fn round_trip<T: OptionalSerde>(&self, message: &T) -> Result<Option<T>, Box<dyn Error>> {
+        if self.0 == Some(Bug::SerdeDropsKey) {
+            return Ok(None);
+        }
+
         let mut json = serde_json::to_string(message)?;
         if self.0 == Some(Bug::SerializationDropsValues) {
             json = json.replace(r#""3":"#, r#""2":"#);
@@ -111,6 +120,14 @@ impl Application for KeyValueStore {
     }
 
     async fn read(&self, node: &Node<Self>) -> Result<Values, Box<dyn Error>> {
+        let own = self.config().unwrap_or_default();
+        let used = node.raft().config();
+        assert_eq!(used.enable_pre_vote, own.enable_pre_vote);
+        assert_eq!(
+            used.removed_leader_step_down == StepDownPolicy::Never,
+            own.removed_leader_step_down == StepDownPolicy::Never
+        );
+
         let store = node.state_machine().await?;
         match self.0 {
             Some(Bug::ReadsLocally) => {}
@@ -215,6 +232,7 @@ fn state_that_cannot_be_read_is_reported_with_its_error() {
 #[test]
 fn serialization_that_changes_a_message_is_named() {
     assert_found(Bug::SerializationDropsValues, &["`round_trip` changed a message"]);
+    assert_found(Bug::SerdeDropsKey, &["does not survive serde", "expected: "]);
 }
 
 #[test]
@@ -242,23 +260,48 @@ fn summary_lists_changed_settings_and_what_was_not_tested() {
         "snapshot installation that outlasts an election (4)",
         "Changed in `config`: heartbeat_interval 50 (from 500)",
         "snapshot_policy 1 to 5000 (from 5000)",
-        "no file was simulated",
+        "lease reads under clock drift",
+        "syncs of directories (see `crash_model`)",
     ];
     let summary = assert_passes(&mut with_config("relaxed reads"), &phrases);
-    assert!(!summary.contains("serialization"), "{summary}");
+    assert!(!summary.contains("round_trip"), "{summary}");
+    assert!(!summary.contains("enable_pre_vote"), "{summary}");
+}
+
+fn with_log_in(place: LogPlace) -> Command {
+    let mut command = with_config("manual step-down");
+    command.env(PLACE_VAR, place.to_string());
+    command
 }
 
 #[test]
-fn summary_says_that_only_the_log_was_not_simulated() {
-    let mut command = with_config("manual step-down");
-    command
-        .env(BUG_VAR, Bug::LogOutsideDisk.to_string())
-        .env("PROPTEST_CASES", "5");
-    let phrases = [
-        "no file of the log was simulated",
-        "removed_leader_step_down 150 (from none)",
-    ];
-    assert_passes(&mut command, &phrases);
+fn log_in_the_simulated_directory_passes_with_its_own_options() {
+    let phrases = ["availability during long partitions, which needs `enable_pre_vote`"];
+    let summary = assert_passes(
+        with_log_in(LogPlace::DirWithSyncfs).env("PROPTEST_CASES", "5"),
+        &phrases,
+    );
+    assert!(!summary.contains("removed_leader_step_down"), "{summary}");
+}
+
+#[test]
+fn missing_sync_is_a_violation() {
+    assert_reports(&mut with_log_in(LogPlace::DirWithoutSync), &["fails log_durability"]);
+}
+
+#[test]
+fn storage_on_the_real_disk_has_no_verdict() {
+    let dir = tempfile::tempdir().unwrap();
+    for (place, file) in [(LogPlace::RealDisk, "state"), (LogPlace::MemoryAndRealFile, "snapshot")] {
+        let phrases = ["has no verdict", &format!("/{file} on the real disk")];
+        assert_reports(with_log_in(place).env(REAL_DIR_VAR, dir.path()), &phrases);
+    }
+}
+
+#[test]
+fn log_that_no_power_loss_reaches_does_not_pass() {
+    let mut command = with_log_in(LogPlace::Static);
+    assert_reports(command.env("PROPTEST_CASES", "1"), &["synced no file in `Disk::dir`"]);
 }
 
 #[test]

@@ -2,9 +2,13 @@
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
-#[cfg(target_arch = "x86_64")]
+#[cfg_attr(
+    not(target_arch = "x86_64"),
+    expect(dead_code, reason = "only `threads` uses the flushers")
+)]
 mod flushers;
 mod generated_cases;
+mod log_places;
 mod own_network;
 mod store;
 #[cfg(target_arch = "x86_64")]

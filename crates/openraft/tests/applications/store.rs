@@ -13,7 +13,8 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{EntryPayload, LogIdOptionExt, RaftLogReader, RaftSnapshotBuilder, StoredMembership};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -57,9 +58,8 @@ pub(crate) enum Bug {
     SerializationDropsValues,
     FailsOnlyOnce,
     KeepsMemory,
-    /// Not a bug in itself: the state machine uses the disk, but the log does not.
-    LogOutsideDisk,
-    /// Not a bug either: a snapshot builder keeps `apply` and reads waiting from its creation.
+    SerdeDropsKey,
+    /// Not a bug: a snapshot builder keeps `apply` and reads waiting from its creation.
     BuilderHoldsLock,
     SharesStateMachine,
 }
@@ -81,7 +81,20 @@ type LogId = LogIdOf<TypeConfig>;
 
 /// The command that sets some keys. Its response has all previous values.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Put(pub Values);
+pub(crate) struct Put(#[serde(deserialize_with = "deserialize_values")] pub Values);
+
+thread_local! {
+    /// Whether [`Bug::SerdeDropsKey`] is in effect.
+    static DROPS_KEY: Cell<bool> = const { Cell::new(false) };
+}
+
+fn deserialize_values<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Values, D::Error> {
+    let mut values = Values::deserialize(deserializer)?;
+    if DROPS_KEY.get() {
+        values.remove(&0);
+    }
+    Ok(values)
+}
 
 impl fmt::Display for Put {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -140,6 +153,7 @@ impl Store {
             Some(Bug::VoteNotRestored) => restored.vote = None,
             Some(Bug::PurgeNotRestored) => restored.purged = None,
             Some(Bug::SnapshotNotRestored) => restored.snapshot = None,
+            Some(Bug::SerdeDropsKey) => DROPS_KEY.set(true),
             Some(Bug::StartsThread) => std::thread::spawn(|| ()).join().unwrap(),
             _ => {}
         }
@@ -204,7 +218,11 @@ impl Store {
 }
 
 fn decode(json: &str) -> Entry {
-    serde_json::from_str(json).unwrap()
+    // The log stands for one that does not use serde, or else the check of the storage would find the bug first.
+    let drops_key = DROPS_KEY.replace(false);
+    let entry = serde_json::from_str(json).unwrap();
+    DROPS_KEY.set(drops_key);
+    entry
 }
 
 fn has_large_value(entry: &Entry) -> bool {

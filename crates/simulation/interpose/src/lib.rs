@@ -20,9 +20,12 @@
 ))]
 mod libc_overrides;
 
+pub mod file_calls;
+
 use std::cell::Cell;
 use std::marker::PhantomData;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
 
@@ -65,6 +68,10 @@ thread_local! {
 /// The predicate that [`reject_lookups`] has set.
 static IS_REJECTED_NAME: OnceLock<fn(&str) -> bool> = OnceLock::new();
 static FIRST_REJECTED_NAME: OnceLock<String> = OnceLock::new();
+
+/// Whether [`reject_sockets`] has been called.
+static REJECTS_SOCKETS: AtomicBool = AtomicBool::new(false);
+static HAS_REJECTED_SOCKET: AtomicBool = AtomicBool::new(false);
 
 /// A guard that keeps libc interposition active on this thread until it is dropped.
 #[derive(Debug)]
@@ -184,6 +191,16 @@ pub fn reject_lookups(is_rejected: fn(&str) -> bool) {
 /// Returns the first host name whose lookup failed because of [`reject_lookups`].
 pub fn rejected_lookup() -> Option<&'static str> {
     FIRST_REJECTED_NAME.get().map(String::as_str)
+}
+
+/// Makes the creation of a real socket fail, on all threads of this process.
+pub fn reject_sockets() {
+    REJECTS_SOCKETS.store(true, Ordering::Relaxed);
+}
+
+/// Returns `true` if a call has failed because of [`reject_sockets`].
+pub fn has_rejected_socket() -> bool {
+    HAS_REJECTED_SOCKET.load(Ordering::Relaxed)
 }
 
 /// Disables address space layout randomization (ASLR) for child processes, because some hashers are seeded from

@@ -3,7 +3,12 @@
 //! These functions may be called at any time, including before `main` and from inside an allocator, so they must not
 //! allocate or lock.
 
-use super::{Clock, FIRST_REJECTED_NAME, IS_REJECTED_NAME, read_clock, with_state};
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+pub mod sync_trap;
+
+use super::file_calls::{FILE_OBSERVER, FileCall, SYNC_HANDLER};
+use super::{Clock, FIRST_REJECTED_NAME, HAS_REJECTED_SOCKET, IS_REJECTED_NAME, REJECTS_SOCKETS};
+use super::{is_simulated, read_clock, with_state};
 use libc::{
     addrinfo, c_char, c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
     timeval,
@@ -54,6 +59,9 @@ static GETENTROPY: LibcFunction = LibcFunction::new(c"getentropy");
 static SYSCALL: LibcFunction = LibcFunction::new(c"syscall");
 static GETADDRINFO: LibcFunction = LibcFunction::new(c"getaddrinfo");
 static PTHREAD_CREATE: LibcFunction = LibcFunction::new(c"pthread_create");
+static SOCKET: LibcFunction = LibcFunction::new(c"socket");
+static SYNC: LibcFunction = LibcFunction::new(c"sync");
+static SYNCFS: LibcFunction = LibcFunction::new(c"syncfs");
 
 /// Fills a buffer with simulated random bytes. Returns `false` if this thread is not in a simulation.
 ///
@@ -93,7 +101,7 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     unsafe { transmute::<*mut c_void, Function>(GETENTROPY.address())(buffer, length) }
 }
 
-/// Overrides `syscall` to intercept `SYS_getrandom`, which some crates invoke directly.
+/// Overrides `syscall` to intercept the calls that some crates make by their numbers.
 ///
 /// In C, `syscall` is variadic. This override always reads and forwards six arguments, and the kernel ignores those
 /// that the system call does not use.
@@ -102,6 +110,13 @@ unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_lo
     // SAFETY: as above.
     if n == libc::SYS_getrandom && unsafe { fill_random(a as *mut c_void, b as size_t) } {
         return b;
+    }
+    if n == libc::SYS_syncfs {
+        return syncfs(a as c_int).into();
+    }
+    if n == libc::SYS_sync {
+        sync();
+        return 0;
     }
 
     type Function = unsafe extern "C" fn(c_long, ...) -> c_long;
@@ -213,6 +228,87 @@ unsafe extern "C" fn getaddrinfo(
     unsafe { transmute::<*mut c_void, Function>(GETADDRINFO.address())(node, service, hints, result) }
 }
 
+/// Sets `errno`, and returns the result of a call that has failed.
+fn fail_with(error: c_int) -> c_int {
+    // SAFETY: the address is that of this thread's `errno`.
+    unsafe { libc::__errno_location().write(error) };
+    -1
+}
+
+/// See [`super::reject_sockets`].
+#[unsafe(no_mangle)]
+extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    if REJECTS_SOCKETS.load(Ordering::Relaxed) {
+        HAS_REJECTED_SOCKET.store(true, Ordering::Relaxed);
+        return fail_with(libc::EACCES);
+    }
+
+    type Function = unsafe extern "C" fn(c_int, c_int, c_int) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(SOCKET.address())(domain, kind, protocol) }
+}
+
+/// See [`super::file_calls::redirect_syncs`]. The handler may allocate and lock, because no allocator syncs.
+fn simulate_sync(descriptor: Option<c_int>) -> Option<bool> {
+    if !is_simulated() {
+        return None;
+    }
+    SYNC_HANDLER.get()?(descriptor)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn sync() {
+    // As on Linux, it reports no error.
+    if simulate_sync(None).is_some() {
+        return;
+    }
+
+    type Function = unsafe extern "C" fn();
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(SYNC.address())() }
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn syncfs(descriptor: c_int) -> c_int {
+    type Function = unsafe extern "C" fn(c_int) -> c_int;
+    match simulate_sync(Some(descriptor)) {
+        Some(true) => 0,
+        Some(false) => fail_with(libc::EIO),
+        // SAFETY: as above.
+        None => unsafe { transmute::<*mut c_void, Function>(SYNCFS.address())(descriptor) },
+    }
+}
+
+/// Defines overrides that forward to libc, and then tell the observer of [`super::file_calls::observe_file_calls`].
+macro_rules! observed_calls {
+    ($($call:ident: fn $name:ident($($argument:ident: $type:ty),*) -> $output:ty = $symbol:literal;)*) => {$(
+        #[unsafe(no_mangle)]
+        unsafe extern "C" fn $name(descriptor: c_int, $($argument: $type),*) -> $output {
+            static FUNCTION: LibcFunction = LibcFunction::new($symbol);
+            type Function = unsafe extern "C" fn(c_int, $($type),*) -> $output;
+            // SAFETY: as above.
+            let result = unsafe { transmute::<*mut c_void, Function>(FUNCTION.address())(descriptor, $($argument),*) };
+
+            if result >= 0
+                && let Some(observer) = FILE_OBSERVER.take()
+            {
+                observer(FileCall::$call, descriptor);
+                FILE_OBSERVER.set(Some(observer));
+            }
+            result
+        }
+    )*};
+}
+
+observed_calls! {
+    Write: fn write(buffer: *const c_void, length: size_t) -> ssize_t = c"write";
+    Write: fn writev(buffers: *const libc::iovec, count: c_int) -> ssize_t = c"writev";
+    Write: fn pwrite(buffer: *const c_void, length: size_t, offset: libc::off_t) -> ssize_t = c"pwrite";
+    Write: fn pwrite64(buffer: *const c_void, length: size_t, offset: libc::off64_t) -> ssize_t = c"pwrite64";
+    Sync: fn fsync() -> c_int = c"fsync";
+    Sync: fn fdatasync() -> c_int = c"fdatasync";
+}
+
 /// Forces the linker to include the overrides. The linker takes only referenced objects from a library, and may already
 /// have resolved these symbols to libc.
 pub fn force_link() {
@@ -225,6 +321,15 @@ pub fn force_link() {
         time as _,
         pthread_create as _,
         getaddrinfo as _,
+        socket as _,
+        sync as _,
+        syncfs as _,
+        write as _,
+        writev as _,
+        pwrite as _,
+        pwrite64 as _,
+        fsync as _,
+        fdatasync as _,
     ];
     std::hint::black_box(functions);
 }

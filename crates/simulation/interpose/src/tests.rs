@@ -125,3 +125,19 @@ fn spawned_threads_are_counted_and_use_real_time() {
         "the simulated date should be in the past"
     );
 }
+
+#[test]
+fn syncs_through_libc_reach_the_handler() {
+    let _simulation = start_interposition(7).unwrap();
+    // `redirect_syncs` needs a user namespace.
+    crate::file_calls::SYNC_HANDLER.set(Some(|descriptor| Some(descriptor != Some(-2))));
+
+    // SAFETY: these calls take no pointers.
+    unsafe {
+        assert_eq!(libc::syncfs(-1), 0);
+        assert_eq!(libc::syscall(libc::SYS_syncfs, -1), 0);
+        assert_eq!(libc::syncfs(-2), -1);
+        assert_eq!(std::io::Error::last_os_error().raw_os_error(), Some(libc::EIO));
+        assert_eq!(without_interposition(|| libc::syncfs(-1)), -1);
+    }
+}

@@ -56,6 +56,11 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     append(value, Vec::with_capacity(128))
 }
 
+/// Like [`encode`], but returns `None` if postcard cannot encode `value`.
+pub fn try_encode<T: Serialize + ?Sized>(value: &T) -> Option<Vec<u8>> {
+    postcard::serialize_with_flavor(value, Buffer(Vec::new())).ok()
+}
+
 /// Decodes a message. Returns `None` if `payload` is not a valid `T`.
 pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Option<T> {
     postcard::from_bytes(payload).ok()

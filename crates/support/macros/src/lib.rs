@@ -83,7 +83,7 @@ pub fn openraft_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let run_test = if has_threads {
         quote!(#module::run_test_with_threads!)
     } else {
-        quote!(#module::run_test)
+        quote!(#module::run_test_in_process!)
     };
     let run_test = quote! {
         #factory

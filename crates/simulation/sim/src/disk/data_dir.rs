@@ -11,7 +11,7 @@ use absent as here;
 use fuse_mount as here;
 
 pub(crate) use here::DataDir;
-pub use here::{connect_to_parent, serve_child};
+pub use here::{connect_to_parent, is_simulated, serve_child};
 
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 mod absent {
@@ -78,5 +78,10 @@ mod absent {
     /// Never fails.
     pub fn connect_to_parent(_root: &Path) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Returns `false`, because this build has no data directories.
+    pub fn is_simulated(_path: &Path) -> bool {
+        false
     }
 }

@@ -1,6 +1,6 @@
 //! The methods of [`Host`] for its data directory.
 
-use super::Host;
+use super::{Host, try_current_host};
 use std::fs::File;
 use std::path::Path;
 
@@ -17,6 +17,11 @@ impl Host {
     /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
     pub fn data_dir(&self) -> &Path {
         self.inner.disk.data_dir.path()
+    }
+
+    /// Performs a call of `sync` or `syncfs` for the host whose code is running.
+    pub(crate) fn sync_current_file_system(descriptor: Option<i32>) -> Option<bool> {
+        try_current_host()?.inner.disk.data_dir.sync_file_system(descriptor)
     }
 }
 

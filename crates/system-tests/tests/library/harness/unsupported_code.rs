@@ -19,6 +19,8 @@ impl Service for Mistaken {
     async fn run_node(self: Arc<Self>, _: Host) {
         match self.0.as_str() {
             "bind" => drop(tokio::net::TcpListener::bind("127.0.0.1:0").await),
+            "std socket" => drop(std::net::UdpSocket::bind("127.0.0.1:0")),
+            "socket on a thread" => drop(std::thread::spawn(|| std::net::TcpListener::bind("127.0.0.1:0")).join()),
             "lookup" => drop(tokio::net::TcpStream::connect("n2:80").await),
             "signal" => drop(tokio::signal::ctrl_c().await),
             "subscriber" => tracing_subscriber::fmt::init(),
@@ -57,6 +59,8 @@ fn each_mistake_is_reported_with_its_remedy() {
     if cfg!(all(target_os = "linux", target_env = "gnu")) {
         cases.extend([
             ("lookup", "to resolve `n2`, which exists only in the simulation"),
+            ("std socket", "tried to create a real socket"),
+            ("socket on a thread", "tried to create a real socket"),
             ("signal", "keep `tokio::signal`"),
         ]);
     }

@@ -14,6 +14,7 @@
 use crate::context::{AbortCause, RunContext};
 use crate::disk::linux_namespaces::MountError;
 use crate::executor::process_table::ProcessTable;
+use crate::host::Host;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
 use schism_disk::faults::Damage;
@@ -22,6 +23,7 @@ use schism_disk::files::file_system::DiskCounts;
 use schism_disk::files::mount::MountedDisk;
 use schism_disk::files::mount::disk_server::{DiskConnection, start_disk_server};
 use schism_disk::time::DiskTime;
+use schism_interpose::file_calls::{descriptor_link, redirect_syncs};
 use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId, rng};
 use std::fs::File;
@@ -58,7 +60,7 @@ pub fn serve_child() -> io::Result<Stdio> {
 /// is empty afterwards.
 ///
 /// # Errors
-/// Returns an error if the standard input cannot be replaced.
+/// Returns an error if the standard input cannot be replaced, or `root` cannot be created.
 ///
 /// # Panics
 /// Panics if it is called twice.
@@ -66,12 +68,25 @@ pub fn connect_to_parent(root: &Path) -> io::Result<()> {
     let socket = io::stdin().as_fd().try_clone_to_owned()?;
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
 
+    std::fs::create_dir_all(root)?;
     let root = MountRoot {
-        path: root.to_owned(),
+        // The kernel names an open file by its canonical path.
+        path: root.canonicalize()?,
         connection: DiskConnection::new(socket),
     };
     assert!(MOUNT_ROOT.set(root).is_ok(), "a process has one parent");
     Ok(())
+}
+
+/// Returns whether the canonical `path` is in a data directory that this process has mounted for itself.
+pub fn is_simulated(path: &Path) -> bool {
+    MOUNT_ROOT.get().is_some_and(|root| path.starts_with(&root.path))
+}
+
+/// Writes the shared mappings of this process back to `disk`.
+fn flush_mappings(disk: &MountedDisk) {
+    // This calls `syncfs`, which must not count as a sync of the node.
+    schism_interpose::without_interposition(|| disk.flush());
 }
 
 /// The data directory of a host, which outlives the host's processes.
@@ -142,6 +157,7 @@ impl DataDir {
     fn mount(&self, root: &MountRoot) -> io::Result<PathBuf> {
         let path = root.path.join(self.context.host_name(self.host));
         std::fs::create_dir_all(&path)?;
+        redirect_syncs(Host::sync_current_file_system)?;
 
         let disk = MountedDisk::for_current_thread(root.connection.clone(), &path, self.crash_model, CAPACITY_BYTES)?;
         self.attach(disk);
@@ -216,9 +232,25 @@ impl DataDir {
     pub(crate) fn sync(&self) {
         let Some(mount) = &*lock(&self.mount) else { return };
         if !mount.is_detached {
-            mount.disk.flush();
+            flush_mappings(&mount.disk);
         }
         mount.disk.sync_all();
+    }
+
+    /// Performs the host's call of `syncfs` on a `descriptor`, or of `sync`, subject to the disk faults. Returns whether it
+    /// has succeeded, or `None` if it does not concern this directory.
+    pub(crate) fn sync_file_system(&self, descriptor: Option<i32>) -> Option<bool> {
+        let dir = self.path.get()?;
+        if let Some(descriptor) = descriptor
+            && !descriptor_link(descriptor).read_link().ok()?.starts_with(dir)
+        {
+            return None;
+        }
+
+        self.with_disk(|disk| {
+            flush_mappings(disk);
+            disk.sync_file_system()
+        })
     }
 
     /// Prepares the file system for a step of its host.
@@ -314,7 +346,7 @@ impl DataDir {
             mount.is_detached = true;
             // A killed process runs no destructors, and the kernel still writes back its shared mappings.
             if !mount.is_external() {
-                mount.disk.flush();
+                flush_mappings(&mount.disk);
                 mount.disk.set_power(false);
             }
         }
