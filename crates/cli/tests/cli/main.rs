@@ -11,6 +11,7 @@ mod determinism_check;
 mod exit;
 mod exit_codes_and_json;
 mod fault_sources;
+mod file_mistakes;
 mod fuzz;
 mod html_report;
 mod malicious_input;

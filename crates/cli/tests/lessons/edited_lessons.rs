@@ -32,6 +32,22 @@ fn edited_split_brain_lesson_describes_its_own_runs() {
 }
 
 #[test]
+fn only_a_copy_with_the_built_in_solutions_gives_a_submission() {
+    let dir = TestDir::new();
+    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
+
+    dir.write("own.toml", &text.replacen("\ntolerance = ", "\ntolerance = 1", 1));
+    let output = dir.run_expecting(exit::USAGE, "lesson own.toml --student ada");
+    assert_contains(&output.err, "other solutions");
+
+    // The existing submission ends the command once the copy has been accepted, before any simulation.
+    dir.write("own.toml", &text.replacen("\ntitle = \"", "\ntitle = \"Our ", 1));
+    dir.write("ada-pool-exhaustion.json", "");
+    let output = dir.run_expecting(exit::USAGE, "lesson own.toml --student ada");
+    assert_contains(&output.err, "already exists");
+}
+
+#[test]
 fn set_is_the_same_as_an_edited_file() {
     let dir = TestDir::new();
     let text = find_builtin_lesson("split-brain").unwrap().text;

@@ -37,6 +37,7 @@ pub mod system_names;
 pub mod text_input;
 #[cfg(test)]
 mod typescript;
+pub mod units;
 mod workload;
 
 pub use built_in::{built_in_scenarios, built_in_sources, find_built_in, load, load_input, load_recording, stores};
@@ -44,7 +45,10 @@ pub use coverage_points::{CoveragePoint, PointListing};
 pub use display_names::DisplayNames;
 pub use expectations::{AvailabilityBound, ExpectedSafety, KnownFailure, SweepTolerance, SystemExpectation};
 pub use fault_assumptions::FaultAssumptions;
-pub use file::{NemesisOverrideError, RunInput, ScenarioError, TomlDocument, normalize_line_endings, override_nemesis};
+pub use file::{
+    NemesisOverrideError, RunInput, ScenarioError, TomlDocument, normalize_line_endings, number_or_table,
+    override_nemesis,
+};
 pub use generate::{
     DeclaredSystem, Generator, Measurement, MeasurementRun, Setting, SettingCoverage, SwarmConfig, SystemProfile,
 };

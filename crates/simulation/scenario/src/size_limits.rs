@@ -6,11 +6,15 @@
 use crate::text_input;
 use std::io;
 use std::path::Path;
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 /// The maximum file size in bytes.
 pub(crate) const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The maximum number of TOML values in a file. A parsed value takes about 100 times the memory of its text.
 pub const MAX_TOML_VALUES: usize = 1_500_000;
+/// The weight of a table, whose first entry allocates room for several.
+const VALUES_PER_TABLE: usize = 4;
 /// The maximum number of generated or recorded operations.
 pub const MAX_OPERATIONS: u32 = 100_000;
 /// The maximum number of recorded message faults.
@@ -47,11 +51,13 @@ pub fn read_scenario_file(path: &Path) -> io::Result<String> {
     })
 }
 
-/// Returns an upper bound on the number of values in a TOML document.
-///
-/// Counts the characters that can precede a value: `=`, `,`, `[` and `{`.
+/// Returns an upper bound on the number of values in a TOML document, without parsing it. A table counts as several.
 pub fn estimate_value_count(text: &str) -> usize {
-    text.bytes()
-        .filter(|byte| matches!(byte, b'=' | b',' | b'[' | b'{'))
-        .count()
+    let count = |kind| match kind {
+        TokenKind::Equals | TokenKind::Comma | TokenKind::LeftSquareBracket => 1,
+        // Each dot of a key such as `a.b.c` creates a table too.
+        TokenKind::LeftCurlyBracket | TokenKind::Dot => VALUES_PER_TABLE,
+        _ => 0,
+    };
+    Source::new(text).lex().map(|token| count(token.kind())).sum()
 }

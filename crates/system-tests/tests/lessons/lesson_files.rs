@@ -87,7 +87,7 @@ fn invalid_placeholder_is_reported_with_its_line() {
 fn parse_errors_give_location_and_allowed_values() {
     for (from, to, expected) in [
         ("stall_s = ", "stal_s = ", "did you mean `stall_s`?"),
-        ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
+        ("stall_s = 2.0", "stall_s = \"two\"", "`stall_s` is in seconds"),
         ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
         ("latency_ms = 20", "latency_ms = 18446744073709551615", "help: "),
         (

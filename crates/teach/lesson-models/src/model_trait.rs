@@ -13,6 +13,7 @@ use schism_faults::schedule::Fault;
 use schism_report::slides::truncate_run;
 use schism_run::{CompletedRun, RunError};
 use schism_scenario::name_suggestions::allowed_names_help;
+use schism_scenario::units::mention_unit;
 use schism_scenario::{ScenarioError, TomlDocument};
 use schism_trace::digest::Digest;
 use schism_trace::time::ScenarioTime;
@@ -241,7 +242,7 @@ impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters fo
             let original = replace_parameter(&mut parameters, name, value)?;
             let model: M = parameters.clone().try_into().map_err(|error: toml::de::Error| {
                 let problem = format!("`{name}` is {value}: {}", error.message());
-                ValidationError::new(problem, format!("write a value such as {original}"))
+                ValidationError::new(problem, mention_unit(format!("write a value such as {original}"), name))
             })?;
             changed = Some(model);
         }

@@ -5,7 +5,7 @@ use super::compact_row_format;
 use super::toml_deserializer::{TypeErrorKind, ValueDeserializer};
 use super::validation::{PathSegment, ValidationError};
 use crate::name_suggestions::allowed_names_help;
-use crate::size_limits;
+use crate::{size_limits, units};
 use schism_checks::history::text_escaping::{escape_control_chars, mask_control_chars};
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -175,9 +175,10 @@ impl<'a> TomlDocument<'a> {
             .map_err(|error| self.convert_validation_error(root, error))
     }
 
-    /// Creates an error that points to the byte range `span`.
+    /// Creates an error that points to the byte range `span`. If that is a number with a unit, the help names the unit.
     pub fn error(&self, span: Range<usize>, problem: impl Into<String>, help: impl Into<String>) -> ScenarioError {
-        ScenarioError::with_span(self.file, self.text, span, problem.into(), Some(help.into()))
+        let help = units::mention_unit_at(help.into(), self.text, span.clone());
+        ScenarioError::with_span(self.file, self.text, span, problem.into(), Some(help))
     }
 
     /// Checks that the document does not have too many bytes or values.
@@ -257,6 +258,7 @@ impl<'a> TomlDocument<'a> {
                 }
                 TypeErrorKind::MissingField(name) => format!("write `{name} = ...` here"),
                 TypeErrorKind::NotAList => self.list_help.to_owned(),
+                TypeErrorKind::QuotedNumber => "write the number without quotes or a unit".to_owned(),
                 TypeErrorKind::Other => self.format_help.to_owned(),
             };
             self.error(span, error.message, help)

@@ -1,14 +1,15 @@
 //! Overrides of a scenario's nemesis, as a test attribute gives them.
 
-use crate::Scenario;
-use toml::{Table, Value};
+use crate::{Scenario, ScenarioError, TomlDocument};
+use schism_faults::nemesis::Nemesis;
+use toml::de::DeValue;
+use toml::{Spanned, Table, Value};
 
 /// Overrides that are not valid TOML, or do not describe a nemesis.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("nemesis = \"{fields}\": {problem}")]
 pub struct NemesisOverrideError {
     fields: String,
-    /// The message of the TOML library.
     problem: String,
 }
 
@@ -33,8 +34,16 @@ pub fn override_nemesis(scenario: &mut Scenario, fields: &str) -> Result<(), Nem
     let mut table = Table::try_from(&*nemesis).map_err(|error| invalid(&error.to_string()))?;
     merge(&mut table, overrides);
 
-    *nemesis = table.try_into().map_err(|error| invalid(error.message()))?;
+    *nemesis = read_nemesis(&table.to_string())
+        .map_err(|error| invalid(&format!("{}; {}", error.problem, error.help.unwrap_or_default())))?;
     Ok(())
+}
+
+/// Reads a nemesis with the errors that it would have in a file.
+fn read_nemesis(text: &str) -> Result<Nemesis, ScenarioError> {
+    let document = TomlDocument::new("nemesis", text);
+    let root = document.parse_any_version()?;
+    document.deserialize(&Spanned::new(root.span(), DeValue::Table(root.into_inner())))
 }
 
 fn parse_inline_table(fields: &str) -> Result<Table, toml::de::Error> {

@@ -2,6 +2,7 @@
 
 use super::compact_row_format::{self, RowError};
 use super::document::{ScenarioError, TomlDocument, normalize_line_endings};
+use super::toml_deserializer::{TypeErrorKind, ValueDeserializer};
 use super::{FORMAT_VERSION, RECORDING_VERSION, RunInput, validation};
 use crate::name_suggestions::allowed_names_help;
 use crate::recorded_inputs::RecordedInputs;
@@ -45,20 +46,7 @@ impl RunInput {
     pub fn parse(file: &str, text: &str, systems: Option<&[&str]>) -> Result<RunInput, ScenarioError> {
         let text = normalize_line_endings(text);
         let document = TomlDocument::new(file, &text);
-        let root = document.parse_any_version()?;
-        let root = Spanned::new(root.span(), root.get_ref());
-
-        let input = if root.get_ref().contains_key("explicit") {
-            document.check_version(root.get_ref(), RECORDING_VERSION)?;
-            document.parse_recording(&root)?.into()
-        } else {
-            document.check_version(root.get_ref(), FORMAT_VERSION)?;
-            document.parse_scenario(&root)?.into()
-        };
-
-        validation::validate_input(&input, systems)
-            .map_err(|error| document.convert_validation_error(root.get_ref(), error))?;
-        Ok(input)
+        document.read_input(&document.parse_any_version()?, systems)
     }
 }
 
@@ -100,6 +88,25 @@ struct ExplicitHead {
 }
 
 impl TomlDocument<'_> {
+    /// Like [`RunInput::parse`], for a table whose spans are in this document.
+    ///
+    /// # Errors
+    /// Returns an error if `root` has an unsupported version, or fails validation.
+    pub fn read_input(&self, root: &Spanned<DeTable>, systems: Option<&[&str]>) -> Result<RunInput, ScenarioError> {
+        let root = Spanned::new(root.span(), root.get_ref());
+        let input = if root.get_ref().contains_key("explicit") {
+            self.check_version(root.get_ref(), RECORDING_VERSION)?;
+            self.parse_recording(&root)?.into()
+        } else {
+            self.check_version(root.get_ref(), FORMAT_VERSION)?;
+            self.parse_scenario(&root)?.into()
+        };
+
+        validation::validate_input(&input, systems)
+            .map_err(|error| self.convert_validation_error(root.get_ref(), error))?;
+        Ok(input)
+    }
+
     fn parse_scenario(&self, root: &Table) -> Result<Scenario, ScenarioError> {
         let settings = self.deserialize_rest(root, SCENARIO_FIELDS)?;
         let faults = match root.get_ref().get("faults") {
@@ -208,8 +215,10 @@ impl TomlDocument<'_> {
         };
 
         let parse = |fault| {
-            self.deserialize(fault)
-                .map_err(|error| self.find_unknown_name(fault).unwrap_or(error))
+            self.deserialize(fault).map_err(|error| {
+                let located = self.find_unknown_name(fault).or_else(|| self.find_invalid_value(fault));
+                located.unwrap_or(error)
+            })
         };
         faults.iter().map(parse).collect()
     }
@@ -234,6 +243,31 @@ impl TomlDocument<'_> {
             format!("unknown field `{name}`"),
             allowed_names_help(name, allowed),
         ))
+    }
+
+    /// Returns the error for an invalid value in `fault`, if it has one. The value is found by reading each field with
+    /// only those that serde needs to get that far.
+    fn find_invalid_value(&self, fault: &Spanned<DeValue>) -> Option<ScenarioError> {
+        let table = fault.get_ref().as_table()?;
+        if !table.get("fault")?.get_ref().is_str() {
+            return None;
+        }
+
+        for (key, value) in table.iter() {
+            let mut fields = DeTable::new();
+            for name in [key.get_ref().as_ref(), "at_ms", "fault"] {
+                let (key, value) = table.get_key_value(name)?;
+                fields.insert(key.clone(), value.clone());
+            }
+            let fields = Spanned::new(value.span(), DeValue::Table(fields));
+
+            if let Err(error) = Fault::deserialize(ValueDeserializer(fields.clone()))
+                && !matches!(error.kind, TypeErrorKind::MissingField(_))
+            {
+                return self.deserialize::<Fault>(&fields).err();
+            }
+        }
+        None
     }
 
     /// Parses a seed. Seeds above 2^63 - 1, the largest TOML integer, are written as strings.

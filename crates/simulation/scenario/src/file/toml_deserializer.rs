@@ -3,7 +3,8 @@
 //! The deserializer of the `toml` crate reduces an error to a message, which is not enough to suggest a name.
 
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, DeserializeSeed, Error as _, IntoDeserializer, Visitor};
+use serde::de::{self, Deserialize, DeserializeSeed, Error as _, Expected, IntoDeserializer, Unexpected, Visitor};
+use std::fmt;
 use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
@@ -26,6 +27,8 @@ pub(crate) enum TypeErrorKind {
     UnknownVariant(String, &'static [&'static str]),
     MissingField(&'static str),
     NotAList,
+    /// A string, such as `"5s"`, in place of a number.
+    QuotedNumber,
     Other,
 }
 
@@ -40,8 +43,44 @@ impl TypeError {
     }
 }
 
+/// Describes one of Rust's numeric types for a reader who does not know them.
+fn describe_number(rust_type: &str) -> Option<&'static str> {
+    match rust_type {
+        "u8" => Some("an integer from 0 to 255"),
+        "u16" => Some("an integer from 0 to 65535"),
+        "u32" => Some("an integer from 0 to 4294967295"),
+        "u64" | "usize" => Some("a non-negative integer"),
+        "i32" | "i64" => Some("an integer"),
+        "f64" => Some("a number"),
+        _ => None,
+    }
+}
+
+/// Returns the error for a value that is not what was `expected`.
+fn mismatch(problem: &str, found: Unexpected, expected: &dyn Expected) -> TypeError {
+    let expected = expected.to_string();
+    let number = describe_number(&expected);
+    let kind = match (number, found) {
+        (Some(_), Unexpected::Str(_)) => TypeErrorKind::QuotedNumber,
+        _ => TypeErrorKind::Other,
+    };
+    TypeError {
+        message: format!("{problem}: {found}, expected {}", number.unwrap_or(&expected)),
+        kind,
+        span: None,
+    }
+}
+
 impl de::Error for TypeError {
-    fn custom<T: std::fmt::Display>(message: T) -> TypeError {
+    fn invalid_type(found: Unexpected, expected: &dyn Expected) -> TypeError {
+        mismatch("invalid type", found, expected)
+    }
+
+    fn invalid_value(found: Unexpected, expected: &dyn Expected) -> TypeError {
+        mismatch("invalid value", found, expected)
+    }
+
+    fn custom<T: fmt::Display>(message: T) -> TypeError {
         TypeError {
             message: message.to_string(),
             kind: TypeErrorKind::Other,
@@ -102,6 +141,22 @@ impl<'de> de::SeqAccess<'de> for Elements<'_> {
     }
 }
 
+fn visit_array<'de, V: Visitor<'de>>(array: DeArray<'_>, visitor: V) -> Result<V::Value, TypeError> {
+    let length = array.len();
+    let mut elements = Elements(array.into_iter());
+    let value = visitor.visit_seq(&mut elements)?;
+
+    // The visitor of a pair, such as a range, stops after two elements.
+    let surplus = elements.0.count();
+    if surplus > 0 {
+        let expected = length - surplus;
+        return Err(TypeError::custom(format!(
+            "expected {expected} elements, found {length}"
+        )));
+    }
+    Ok(value)
+}
+
 /// The entries of a table.
 struct Entries<'i> {
     remaining: <DeTable<'i> as IntoIterator>::IntoIter,
@@ -156,7 +211,7 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
                 .and_then(|number| visitor.visit_f64(number)),
             DeValue::Boolean(value) => visitor.visit_bool(value),
             DeValue::Datetime(time) => visitor.visit_str(&time.to_string()),
-            DeValue::Array(array) => visitor.visit_seq(Elements(array.into_iter())),
+            DeValue::Array(array) => visit_array(array, visitor),
             DeValue::Table(table) => visitor.visit_map(Entries::new(table)),
         }
     }
@@ -197,5 +252,49 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
     serde::forward_to_deserialize_any! {
         bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct tuple tuple_struct
         map struct identifier ignored_any
+    }
+}
+
+/// Deserializes a value that is either a number or a table. Unlike an untagged enum, this keeps an error within the
+/// table, and its location.
+///
+/// # Errors
+/// Returns an error that says what is `expected` if the value is neither.
+pub fn number_or_table<'de, D: de::Deserializer<'de>, N: Deserialize<'de>, T: Deserialize<'de>, R>(
+    deserializer: D,
+    expected: &'static str,
+    from_number: fn(N) -> R,
+    from_table: fn(T) -> R,
+) -> Result<R, D::Error> {
+    deserializer.deserialize_any(NumberOrTable {
+        expected,
+        from_number,
+        from_table,
+    })
+}
+
+struct NumberOrTable<N, T, R> {
+    expected: &'static str,
+    from_number: fn(N) -> R,
+    from_table: fn(T) -> R,
+}
+
+impl<'de, N: Deserialize<'de>, T: Deserialize<'de>, R> Visitor<'de> for NumberOrTable<N, T, R> {
+    type Value = R;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.expected)
+    }
+
+    fn visit_i64<E: de::Error>(self, number: i64) -> Result<R, E> {
+        N::deserialize(number.into_deserializer()).map(self.from_number)
+    }
+
+    fn visit_u64<E: de::Error>(self, number: u64) -> Result<R, E> {
+        N::deserialize(number.into_deserializer()).map(self.from_number)
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, table: A) -> Result<R, A::Error> {
+        T::deserialize(MapAccessDeserializer::new(table)).map(self.from_table)
     }
 }

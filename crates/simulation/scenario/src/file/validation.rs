@@ -161,7 +161,10 @@ pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> Vali
             "a scenario cannot describe the hosts",
             "move these fields to the top of the system file",
         ),
-        RunInput::Scenario(scenario) => validate_scenario(scenario),
+        RunInput::Scenario(scenario) => {
+            validate_scenario(scenario)?;
+            validate_enumeration(scenario)
+        }
         RunInput::Recording(recording) => {
             validate_system_name(path!["explicit", "system"], &recording.system, systems)?;
             validate_spec(&recording.spec)
@@ -199,6 +202,32 @@ fn validate_scenario(scenario: &Scenario) -> ValidationResult {
         validate_nemesis(nemesis, &topology, duration_ms)?;
     }
     Ok(())
+}
+
+/// Rejects what a file asks to be tested, but its own enumeration would leave out.
+fn validate_enumeration(scenario: &Scenario) -> ValidationResult {
+    if scenario.enumerate.is_none() {
+        return Ok(());
+    }
+
+    let mut requests = vec![
+        (path!["faults"], !scenario.faults.is_empty()),
+        (path!["coverage"], !scenario.coverage.is_empty()),
+        (path!["required_leader"], scenario.required_leader.is_some()),
+        (path!["workload", "script"], !scenario.workload.script.is_empty()),
+        (path!["workload", "sale"], scenario.workload.sale),
+    ];
+    for (system, expectation) in &scenario.settings.expect {
+        let has_bounds = !expectation.availability.is_empty();
+        requests.push((path!["expect", system.clone(), "availability"], has_bounds));
+    }
+
+    let Some((path, _)) = requests.into_iter().find(|(_, is_set)| *is_set) else {
+        return Ok(());
+    };
+    let field = path.last().expect("a path has a segment");
+    let problem = format!("`{field}` has no effect with `enumerate`, which chooses the sites, faults and operations");
+    invalid(path, problem, "remove one of them")
 }
 
 fn validate_swarm(swarm: &SwarmConfig) -> ValidationResult {
@@ -821,7 +850,11 @@ fn validate_availability(
 ) -> ValidationResult {
     for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
         if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
-            return invalid(field_path(field), "availability is out of range", "allowed: 0.0 to 1.0");
+            return invalid(
+                field_path(field),
+                "availability is out of range",
+                "allowed: a fraction from 0.0 to 1.0",
+            );
         }
     }
 
@@ -946,7 +979,10 @@ fn validate_script(script: &[ScriptedOp], settings: &RunSettings, table: &'stati
         validate_identifiers(row_path, op, nodes, clients)?;
 
         if op.at_us >= end_us {
-            let help = format!("allowed: below {end_us} microseconds");
+            let help = match table {
+                "workload" => format!("allowed: below {} milliseconds", settings.timing.duration_ms),
+                _ => format!("allowed: below {end_us} microseconds"),
+            };
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
         let is_in_order = previous.is_none_or(|previous| previous.id < op.id && previous.at_us <= op.at_us);

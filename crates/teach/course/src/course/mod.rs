@@ -27,6 +27,7 @@ use limits::Limits;
 use schism_checks::CheckName;
 use schism_node_protocol::NodeService;
 use schism_scenario::Scenario;
+use schism_scenario::units::mention_unit_at;
 use schism_trace::rng::seed_range::{SeedError, SeedRange};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -56,7 +57,7 @@ pub(crate) struct Course {
     pub steps: Vec<CourseStep>,
     /// Hints by failure reason. A step can override them.
     #[serde(default)]
-    pub hints: BTreeMap<String, String>,
+    hints: Hints,
     /// Hints by a phrase in the failure's message, which override all others. One reason can have several causes.
     #[serde(default)]
     pub cause_hints: BTreeMap<String, String>,
@@ -79,7 +80,7 @@ pub(crate) struct CourseStep {
     pub trials: Vec<Trial>,
     /// Hints by failure reason, which override those of the course.
     #[serde(default, skip_serializing)]
-    pub hints: BTreeMap<String, String>,
+    hints: Hints,
 }
 
 /// A scenario with the seeds under which a program is graded.
@@ -106,7 +107,7 @@ pub(crate) struct Trial {
     pub limits: Limits,
     /// Hints by failure reason, which override those of the step.
     #[serde(default, skip_serializing)]
-    pub hints: BTreeMap<String, String>,
+    hints: Hints,
 }
 
 /// One of the two seed sets of a trial.
@@ -162,7 +163,6 @@ impl Course {
 
         let names = course.steps.iter().map(|step| step.name.as_str());
         validate_names("step", names)?;
-        validate_hints(&course.hints)?;
         for step in &course.steps {
             step.validate().map_err(|error| CourseError::InStep {
                 name: step.name.clone(),
@@ -186,16 +186,16 @@ impl Course {
             }
         }
 
+        let reason = ReasonName(failure.reason.name().to_owned());
         [&trial.hints, &step.hints, &self.hints]
             .into_iter()
-            .find_map(|hints| hints.get(failure.reason.name()))
+            .find_map(|hints| hints.get(&reason))
             .map(String::as_str)
     }
 }
 
 impl CourseStep {
     fn validate(&self) -> Result<(), CourseError> {
-        validate_hints(&self.hints)?;
         validate_names("trial", self.trials.iter().map(|trial| trial.name.as_str()))?;
         for trial in &self.trials {
             trial.validate().map_err(|error| CourseError::InTrial {
@@ -210,7 +210,6 @@ impl CourseStep {
 impl Trial {
     fn validate(&self) -> Result<(), CourseError> {
         self.practice_seeds()?;
-        validate_hints(&self.hints)?;
 
         if self.points > MAX_POINTS {
             return Err(CourseError::TooManyPoints);
@@ -278,7 +277,7 @@ impl TomlError {
         let before = error.span().and_then(|span| text.get(..span.start));
         TomlError {
             line: before.map(|before| before.matches('\n').count() + 1),
-            message: error.message().to_owned(),
+            message: mention_unit_at(error.message().to_owned(), text, error.span().unwrap_or(0..0)),
         }
     }
 }
@@ -344,23 +343,24 @@ fn validate_names<'a>(kind: &'static str, names: impl Iterator<Item = &'a str>) 
     Ok(())
 }
 
-/// Checks that every hint is keyed by a known failure reason.
-fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), CourseError> {
-    let known: Vec<&str> = CheckName::VARIANTS
-        .iter()
-        .chain(FailureReason::NON_CHECK_NAMES)
-        .copied()
-        .collect();
+/// Hints by failure reason.
+type Hints = BTreeMap<ReasonName, String>;
 
-    for name in hints.keys() {
-        if known.iter().all(|reason| reason != name) {
-            return Err(CourseError::UnknownReason {
-                name: name.clone(),
-                known,
-            });
+/// The name of a known failure reason. It is checked while it is deserialized, so that an error has its line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+struct ReasonName(String);
+
+impl TryFrom<String> for ReasonName {
+    type Error = CourseError;
+
+    fn try_from(name: String) -> Result<ReasonName, CourseError> {
+        let known = [CheckName::VARIANTS, FailureReason::NON_CHECK_NAMES].concat();
+        if known.iter().all(|reason| *reason != name) {
+            return Err(CourseError::UnknownReason { name, known });
         }
+        Ok(ReasonName(name))
     }
-    Ok(())
 }
 
 #[cfg(test)]

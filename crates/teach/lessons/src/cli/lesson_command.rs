@@ -9,7 +9,7 @@ use super::parameter_changes::{ParameterChange, apply_changes, example_option, f
 use super::submission_file::write_submission;
 use super::terminal_io::{print_text, prompt, usage_error};
 use crate::lessons::lesson_text::student_seed;
-use crate::lessons::{LessonFile, VariantComparison, case_study};
+use crate::lessons::{LessonFile, VariantComparison, case_study, find_lesson};
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
@@ -311,13 +311,28 @@ impl LessonArgs {
             return Ok(None);
         };
 
+        // A submission names only its lesson, so `lesson grade` can use no other solutions than the built-in ones.
+        let seed = student_seed(student, &lesson_file.name);
+        if let Some(built_in) = find_lesson(&lesson_file.name)
+            && !built_in
+                .with_shuffled_choices(seed)
+                .lesson
+                .has_same_solutions(&lesson_file.lesson)
+        {
+            return Err(CliError::Usage(format!(
+                "{name} has other solutions than the built-in lesson `{}`, against which its submission would be \
+                 graded; omit --student",
+                built_in.name
+            )));
+        }
+
         let path = self
             .prediction
             .out
             .join(submission_file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
-            let command = reveal_command(name, &[], student_seed(student, &lesson_file.name));
+            let command = reveal_command(name, &[], seed);
             return Err(CliError::Usage(format!(
                 "{path} already exists and is not overwritten; to see the results, run:\n  {command}"
             )));

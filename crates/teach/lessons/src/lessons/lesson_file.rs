@@ -168,6 +168,7 @@ impl LessonFile {
             document.error(span, error.problem, error.help)
         })?;
         let sliders = parse_sliders(document, fields, &model.parameters(), &defaults)?;
+        check_table_keys(document, fields, &*default_model)?;
 
         let perturbed = default_model
             .with_parameters(&raw.perturbed)
@@ -217,4 +218,46 @@ impl LessonFile {
             source: text.to_owned(),
         })
     }
+}
+
+/// Checks the tables whose keys are the parameters or the variants of `model`, which serde cannot know.
+fn check_table_keys(document: TomlDocument, root: &DeTable, model: &dyn LessonModel) -> Result<(), ScenarioError> {
+    let parameters = model.parameters();
+    let parameters: Vec<&str> = parameters.keys().map(String::as_str).collect();
+    let variants = model.variant_names();
+
+    for (path, kind, allowed) in [
+        ("perturbed", "parameter", &parameters),
+        ("lesson.questions.criteria.parameters", "parameter", &parameters),
+        (
+            "lesson.questions.choices.simulation.parameters",
+            "parameter",
+            &parameters,
+        ),
+        ("lesson.runs", "variant", &variants),
+    ] {
+        for key in tables_at(root, path).into_iter().flat_map(DeTable::keys) {
+            let name: &str = key.get_ref();
+            if !allowed.contains(&name) {
+                let help = allowed_names_help(name, allowed.clone());
+                return Err(document.error(key.span(), format!("unknown {kind} `{name}`"), help));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the tables at the dotted `path`, which leads through every element of a list.
+fn tables_at<'a, 'i>(root: &'a DeTable<'i>, path: &str) -> Vec<&'a DeTable<'i>> {
+    let mut tables = vec![root];
+    for name in path.split('.') {
+        let parents = std::mem::take(&mut tables);
+        for value in parents.into_iter().filter_map(|parent| parent.get(name)) {
+            match value.get_ref() {
+                DeValue::Array(list) => tables.extend(list.iter().filter_map(|element| element.get_ref().as_table())),
+                value => tables.extend(value.as_table()),
+            }
+        }
+    }
+    tables
 }

@@ -206,6 +206,23 @@ impl LessonText {
         }
     }
 
+    /// Returns whether `other` accepts the same answers, as a translation does.
+    #[cfg(feature = "cli")]
+    pub(crate) fn has_same_solutions(&self, other: &LessonText) -> bool {
+        let is_same_choice = |(a, b): (&AnswerChoice, &AnswerChoice)| {
+            a.correct == b.correct && a.value == b.value && a.simulation == b.simulation
+        };
+        let is_same_question = |(a, b): (&Question, &Question)| {
+            a.measurement() == b.measurement()
+                && a.tolerance == b.tolerance
+                && a.criteria == b.criteria
+                && a.choices.len() == b.choices.len()
+                && a.choices.iter().zip(&b.choices).all(is_same_choice)
+        };
+        self.questions.len() == other.questions.len()
+            && self.questions.iter().zip(&other.questions).all(is_same_question)
+    }
+
     /// Returns whether the correct choices must be determined with [`LessonText::compute_answer_key`].
     pub(crate) fn needs_answer_key(&self) -> bool {
         self.is_edited

@@ -3,7 +3,8 @@
 use super::network_layout::NumberTemplate;
 use schism_lesson_models::text_template::{TemplateError, TextValues};
 use schism_report::slides::{Conditions, Layer, Picture, Question, Slide, SlideError};
-use serde::{Deserialize, Serialize};
+use schism_scenario::number_or_table;
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 
 /// A slide of a lesson.
@@ -82,16 +83,19 @@ impl LessonPicture {
 }
 
 /// The question of a [`LessonSlide`].
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(
-    untagged,
-    expecting = "expected the number of a question, or a table with `prompt`, `choices` and `answer`"
-)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum SlideQuestion {
     /// The position of one of the lesson's questions in the file, starting at 1.
     Number(usize),
     /// A question that only the slide asks.
     Own(Question),
+}
+
+impl<'de> Deserialize<'de> for SlideQuestion {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SlideQuestion, D::Error> {
+        let expected = "the number of a question, or a table with `prompt`, `choices` and `answer`";
+        number_or_table(deserializer, expected, SlideQuestion::Number, SlideQuestion::Own)
+    }
 }
 
 /// Fills in the placeholders in the texts, the focus and the conditions of `slide`.

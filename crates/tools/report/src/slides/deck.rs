@@ -9,8 +9,9 @@ use schism_scenario::{Scenario, ScenarioError, TomlDocument, built_in_sources, n
 use schism_trace::rng::hash_bytes;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use toml::de::DeValue;
-use toml::{Spanned, Table, Value};
+use std::ops::Range;
+use toml::de::{DeTable, DeValue};
+use toml::{Spanned, Table};
 
 const FIRST_CLASS_PATH: &str = "crates/tools/report/decks/first-class.toml";
 
@@ -23,9 +24,9 @@ struct DeckFile {
     seed: u64,
     /// The built-in scenario of all runs.
     scenario: String,
-    /// Named sets of fields that replace those of the scenario.
-    #[serde(default)]
-    variants: BTreeMap<String, Table>,
+    /// Named sets of fields that replace those of the scenario. They are read separately, with their locations.
+    #[serde(default, rename = "variants")]
+    _variants: BTreeMap<String, Table>,
     runs: BTreeMap<String, RunConfig>,
     slides: Vec<Slide>,
 }
@@ -40,8 +41,6 @@ struct RunConfig {
 
 /// A part of the file to which an error can point.
 enum Item<'a> {
-    Scenario,
-    Variant(&'a str),
     Run(&'a str),
     Slide(usize),
 }
@@ -51,6 +50,8 @@ pub struct Deck {
     file_name: String,
     text: String,
     contents: DeckFile,
+    scenario: Scenario,
+    variants: BTreeMap<String, Scenario>,
 }
 
 impl Deck {
@@ -66,7 +67,8 @@ impl Deck {
     /// Parses a file of slides. `file_name` is the name used in error messages.
     ///
     /// # Errors
-    /// Returns an error if the text is not TOML with the fields of a deck, or if it has no slides.
+    /// Returns an error if the text is not TOML with the fields of a deck, if it has no slides, or if its
+    /// scenario or a variant is invalid.
     pub fn parse(file_name: &str, text: &str) -> Result<Deck, ScenarioError> {
         let text = normalize_line_endings(text);
         let document = TomlDocument {
@@ -86,7 +88,24 @@ impl Deck {
             return Err(document.error(0..0, "there are no slides", "write `[[slides]]`"));
         }
 
+        let span_of_scenario = root.get_ref().get("scenario").map_or(0..0, Spanned::span);
+        let names = built_in_sources().iter().map(|(name, _)| name);
+        let index = find_name("scenario", &contents.scenario, names)
+            .map_err(|error| document.error(span_of_scenario, error.problem, error.help))?;
+        let (scenario_name, source) = built_in_sources()[index];
+
+        let mut variants = BTreeMap::new();
+        let tables = root
+            .get_ref()
+            .get("variants")
+            .and_then(|tables| tables.get_ref().as_table());
+        for (name, changes) in tables.into_iter().flatten() {
+            variants.insert(name.get_ref().to_string(), read_variant(document, source, changes)?);
+        }
+
         Ok(Deck {
+            scenario: Scenario::parse(scenario_name, source)?,
+            variants,
             file_name: file_name.to_owned(),
             text: text.clone(),
             contents,
@@ -127,7 +146,7 @@ impl Deck {
             runs.push(ShownRun {
                 name: name.clone(),
                 title: config.title.clone(),
-                run: run(&self.scenario(name)?, systems[system], seed, &RunOptions::default())?,
+                run: run(self.scenario(name)?, systems[system], seed, &RunOptions::default())?,
             });
         }
 
@@ -142,30 +161,12 @@ impl Deck {
     }
 
     /// Returns the scenario of a run.
-    fn scenario(&self, run_name: &str) -> Result<Scenario, ScenarioError> {
-        let DeckFile { scenario, variants, .. } = &self.contents;
-
-        let names = built_in_sources().iter().map(|(name, _)| name);
-        let index = self.locate(Item::Scenario, find_name("scenario", scenario, names))?;
-        let (name, source) = built_in_sources()[index];
-
-        let Some(variant_name) = &self.contents.runs[run_name].variant else {
-            return Scenario::parse(name, source);
+    fn scenario(&self, run_name: &str) -> Result<&Scenario, ScenarioError> {
+        let Some(variant) = &self.contents.runs[run_name].variant else {
+            return Ok(&self.scenario);
         };
-        self.locate(Item::Run(run_name), find_name("variant", variant_name, variants.keys()))?;
-        let variant = &variants[variant_name];
-
-        let mut fields: Table = source.parse().expect("a built-in scenario is valid");
-        // These apply only to the original.
-        fields.remove("description");
-        fields.remove("expect");
-        merge(&mut fields, variant);
-
-        let without_location = |error: ScenarioError| SlideError::new(error.problem, error.help.unwrap_or_default());
-        self.locate(
-            Item::Variant(variant_name),
-            Scenario::parse(name, &fields.to_string()).map_err(without_location),
-        )
+        self.locate(Item::Run(run_name), find_name("variant", variant, self.variants.keys()))?;
+        Ok(&self.variants[variant])
     }
 
     /// Makes the error of `result` point to `item` in the file.
@@ -178,8 +179,6 @@ impl Deck {
         let document = TomlDocument::new(&self.file_name, &self.text);
         let root = document.parse()?.into_inner();
         let value = match item {
-            Item::Scenario => root.get("scenario"),
-            Item::Variant(name) => root["variants"].get_ref().get(name),
             Item::Run(name) => root["runs"].get_ref().get(name),
             Item::Slide(index) => root["slides"].get_ref().get(index),
         };
@@ -187,13 +186,52 @@ impl Deck {
     }
 }
 
+/// Returns the built-in scenario with the text `source`, after the `changes` that `document` makes.
+fn read_variant(document: TomlDocument, source: &str, changes: &Spanned<DeValue>) -> Result<Scenario, ScenarioError> {
+    let source = normalize_line_endings(source);
+    let original = DeTable::parse(&source).expect("a built-in scenario is valid");
+
+    // The user cannot edit the original, so an error in what remains of it points to the variant.
+    let mut fields = relocate_table(original.into_inner(), &changes.span());
+    // These apply only to the original.
+    fields.remove("description");
+    fields.remove("expect");
+    merge(&mut fields, changes.get_ref().as_table().expect("a variant is a table"));
+
+    let input = document.read_input(&Spanned::new(changes.span(), fields), None)?;
+    input.into_scenario(document.file)
+}
+
+/// Gives every key and value within `table` the location `span`.
+fn relocate_table<'i>(table: DeTable<'i>, span: &Range<usize>) -> DeTable<'i> {
+    let mut relocated = DeTable::new();
+    for (key, value) in table {
+        relocated.insert(Spanned::new(span.clone(), key.into_inner()), relocate(value, span));
+    }
+    relocated
+}
+
+fn relocate<'i>(value: Spanned<DeValue<'i>>, span: &Range<usize>) -> Spanned<DeValue<'i>> {
+    let value = match value.into_inner() {
+        DeValue::Table(table) => DeValue::Table(relocate_table(table, span)),
+        DeValue::Array(array) => DeValue::Array(array.into_iter().map(|element| relocate(element, span)).collect()),
+        scalar => scalar,
+    };
+    Spanned::new(span.clone(), value)
+}
+
 /// Applies `changes` to `fields`. Tables are merged, and other values are replaced.
-fn merge(fields: &mut Table, changes: &Table) {
-    for (name, change) in changes {
-        if let (Some(Value::Table(table)), Value::Table(nested_changes)) = (fields.get_mut(name), change) {
-            merge(table, nested_changes);
-        } else {
-            fields.insert(name.clone(), change.clone());
-        }
+fn merge<'i>(fields: &mut DeTable<'i>, changes: &DeTable<'i>) {
+    for (key, change) in changes {
+        // Without the removal, the table would keep the old key, and its location.
+        let original = fields.remove(key).map(Spanned::into_inner);
+        let merged = match (original, change.get_ref()) {
+            (Some(DeValue::Table(mut table)), DeValue::Table(nested_changes)) => {
+                merge(&mut table, nested_changes);
+                DeValue::Table(table)
+            }
+            (_, replacement) => replacement.clone(),
+        };
+        fields.insert(key.clone(), Spanned::new(change.span(), merged));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::slides::error::{SlideError, check_count, find_name};
 use crate::slides::picture::Picture;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -11,6 +11,31 @@ const RUNS_PER_SLIDE: RangeInclusive<usize> = 1..=2;
 
 /// The value that each of several facts must have, as in `{ "raft.copies(Ana)" = 2 }`.
 pub type Conditions = BTreeMap<String, toml::Value>;
+
+/// A key of [`Conditions`] that has the form `RUN.FACT`. Whether the fact exists is known only once there is a run.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+struct FactReference(String);
+
+impl TryFrom<String> for FactReference {
+    type Error = String;
+
+    fn try_from(key: String) -> Result<FactReference, String> {
+        if !key.contains('.') {
+            return Err(format!(
+                "`{key}` is not a fact; write a run and a fact in quotes, as in \"raft.leaders\""
+            ));
+        }
+        Ok(FactReference(key))
+    }
+}
+
+/// Deserializes [`Conditions`], or an `Option` of them.
+fn read_conditions<'de, D: Deserializer<'de>, T: From<Conditions>>(deserializer: D) -> Result<T, D::Error> {
+    let table = BTreeMap::<FactReference, toml::Value>::deserialize(deserializer)?;
+    let conditions: Conditions = table.into_iter().map(|(fact, value)| (fact.0, value)).collect();
+    Ok(conditions.into())
+}
 
 /// A slide, which asks a question, plays its runs to an event, and then states the result.
 ///
@@ -29,15 +54,16 @@ pub struct Slide<Q = Question, P = Picture> {
     #[serde(default)]
     pub picture: P,
     /// The slide starts when these conditions first hold. By default, it starts where its runs were last shown.
+    #[serde(default, deserialize_with = "read_conditions")]
     pub from: Option<Conditions>,
     /// The slide plays until these conditions hold.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "read_conditions")]
     pub until: Conditions,
     /// The simulated time for which the slide plays on after that.
     #[serde(default)]
     pub then_ms: u32,
     /// The conditions on which the text and the answer rely. They must hold when the slide stops.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "read_conditions")]
     pub expect: Conditions,
     /// The narration, which appears when the slide stops.
     pub text: String,
