@@ -69,6 +69,8 @@ pub(crate) struct SupervisorOutput {
     pub history: History,
     /// The faults applied to individual messages, as JSON because their serialized form needs a self-describing format.
     pub message_faults: String,
+    /// The faults with the times at which they ran, as JSON like `message_faults`.
+    pub schedule: String,
     /// The faults that could not take effect.
     pub ineffective: Vec<IneffectiveFault>,
     /// What the clients have observed apart from the history.
@@ -127,6 +129,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
     let sampler = DelaySampler::start(sim_state.clone());
     driver.run(&clients).await?;
 
+    let schedule = sim_state.with_active_faults(|active| active.schedule().clone());
     let mut output = SupervisorOutput {
         clients: clients.take_report(),
         ended: sim_state.recorder().scenario_time(),
@@ -134,6 +137,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
         delivery_lag: driver.router.stop(),
         events: sim_state.recorder().take_trace().events,
         message_faults: serde_json::to_string(&sim_state.network().take_message_faults()).expect("they are plain data"),
+        schedule: serde_json::to_string(&schedule).expect("it is plain data"),
         ineffective: sim_state.ineffective_faults(),
         bytes_between_nodes: sim_state.network().bytes_between_nodes(),
         scheduling_delay: sampler.finish(),
