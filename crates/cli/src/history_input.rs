@@ -5,6 +5,7 @@ use flate2::read::MultiGzDecoder;
 use schism_commands::CliError;
 use schism_commands::Terminal;
 use schism_models::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
+use schism_scenario::text_input::utf8_stream;
 use std::fs::File;
 use std::io::{BufReader, Cursor, Read, stdin};
 
@@ -14,10 +15,8 @@ pub(crate) enum InputFormat {
     /// JSON: schism's JSON lines, events, or Porcupine operations.
     Json,
     /// EDN: Jepsen events, or Porcupine's key-value text.
-    #[value(alias = "porcupine")]
     Edn,
     /// A Jepsen log or history.txt.
-    #[value(alias = "etcd")]
     Log,
 }
 
@@ -74,7 +73,7 @@ fn open_with_length(file: &str) -> std::io::Result<(Box<dyn Read>, u64)> {
     Ok((Box::new(opened), length))
 }
 
-/// Reads and decompresses a file. Stops early if the input is clearly not a history, because the input may be an
+/// Reads a file as uncompressed UTF-8. Stops early if the input is clearly not a history, because the input may be an
 /// endless stream.
 fn read_bytes(
     file: &str,
@@ -85,7 +84,9 @@ fn read_bytes(
     let unreadable = |error: std::io::Error| CliError::input(format!("{file}: {error}"));
     let (source, length) = open_with_length(file).map_err(unreadable)?;
     let bar = terminal.progress_bar(length, &format!("reading {file}"));
-    let mut reader = decompress_if_gzip(BufReader::new(bar.wrap_read(source))).map_err(unreadable)?;
+    let decompressed = decompress_if_gzip(BufReader::new(bar.wrap_read(source))).map_err(unreadable)?;
+    // The parsers validate only the values, because a log may quote arbitrary bytes from a server.
+    let mut reader = utf8_stream(decompressed);
 
     let mut bytes = Vec::new();
     loop {

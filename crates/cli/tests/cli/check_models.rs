@@ -273,3 +273,40 @@ fn unknown_or_undecidable_consistency_is_a_usage_error() {
         }
     }
 }
+
+#[test]
+fn history_may_have_a_byte_order_mark_and_be_in_utf_16() {
+    let dir = TestDir::new();
+    for (code, history) in [
+        (exit::VIOLATION, LOST.to_owned()),
+        (exit::OK, LOST.replace("[]", "[1]")),
+    ] {
+        let text = format!("\u{feff}{}", history.replace('\n', "\r\n"));
+        let little_endian: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big_endian: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+
+        for encoded in [little_endian, big_endian, text.into_bytes()] {
+            std::fs::write(dir.path("history"), encoded).unwrap();
+            dir.run_expecting(code, "check history");
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn huge_value_does_not_exhaust_memory() {
+    let dir = TestDir::new();
+    let items = "1,".repeat(8_000_000) + "1";
+    let json_line = r#""key":1,"op":"put","val":1,"start":0,"end":1,"status":"ok""#;
+
+    for (history, reason) in [
+        (completed(0, "write", &format!(", :value [{items}]")), "elements"),
+        (format!("0\t:invoke\t:write\t#{{{items}}}\n"), "elements"),
+        (format!("{{{json_line},\"error\":[{items}]}}\n"), "its `error` is"),
+    ] {
+        dir.write("history", &history);
+        let output = dir.run_in_shell("ulimit -v 655360; exec", "check history");
+        assert_eq!(output.code, exit::BAD_INPUT, "{}", output.err);
+        assert_mentions(&output.err, reason);
+    }
+}

@@ -106,13 +106,13 @@ static POLICY: LazyLock<String> = LazyLock::new(|| content_security_policy(&SCRI
 /// # Panics
 /// Panics if [`HTML_TEMPLATE`] has no place for the data.
 pub fn render_viewer(title: &str, data: String, summary: &str) -> String {
-    // Insert scenario text last so that it is not searched for placeholders.
+    // Insert scenario text last, and from the end, so that it is not searched for placeholders.
     let fill = |part: &str| {
         part.replacen("{{policy}}", &POLICY, 1)
             .replacen("{{style}}", CSS, 1)
             .replacen("{{scripts}}", &SCRIPTS, 1)
-            .replacen("{{title}}", &escape_html(title), 1)
             .replacen("{{strip}}", summary, 1)
+            .replacen("{{title}}", &escape_html(title), 1)
     };
 
     let (before, after) = HTML_TEMPLATE

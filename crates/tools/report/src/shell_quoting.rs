@@ -1,5 +1,7 @@
 //! Quotes the arguments of commands that a user may copy, and splits the commands that a user has written.
 
+use schism_checks::history::text_escaping::needs_escaping;
+
 /// Quotes `word` for the shell, if necessary.
 pub fn shell_quote(word: &str) -> String {
     // `shlex` knows only POSIX shells. Slashes and double quotes work in `cmd.exe`, PowerShell and Git Bash alike.
@@ -12,10 +14,33 @@ pub fn shell_quote(word: &str) -> String {
         };
     }
 
-    // Only a NUL cannot be quoted, and no argument can contain one.
-    shlex::try_quote(&word.replace('\0', ""))
-        .unwrap_or_default()
+    if word.contains(is_unprintable) {
+        return quote_with_escapes(word);
+    }
+    shlex::try_quote(word)
+        .expect("only a NUL cannot be quoted, and it is unprintable")
         .into_owned()
+}
+
+/// Returns `true` for a character that a terminal or a report would not show as it is.
+fn is_unprintable(character: char) -> bool {
+    character.is_control() || needs_escaping(character)
+}
+
+/// Quotes `word` as `$'...'` (POSIX.1-2024, section 2.2.4), which `shlex` cannot write.
+fn quote_with_escapes(word: &str) -> String {
+    let mut quoted = String::from("$'");
+    for character in word.chars() {
+        if is_unprintable(character) || matches!(character, '\'' | '\\') {
+            // An octal escape has at most three digits, so it cannot absorb the next character.
+            for byte in character.to_string().bytes() {
+                quoted += &format!("\\{byte:03o}");
+            }
+        } else {
+            quoted.push(character);
+        }
+    }
+    quoted + "'"
 }
 
 /// Splits `command` into words as a POSIX shell does, or returns `None` if its quotes are unbalanced.

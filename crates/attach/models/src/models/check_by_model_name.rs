@@ -1,5 +1,6 @@
 //! Checks events from a file against a model selected by name.
 
+use super::eventual_consistency::Anomaly;
 use super::fallback_search::IndexedCall;
 use super::operation_intervals::OperationTimeline;
 use super::{ConsistencyModel, ConvergentModel, ReplicaCall, eventual_consistency};
@@ -7,9 +8,14 @@ use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use schism_checks::history::columnar::CompletionType;
 use schism_checks::linearizability::SearchBudget;
 use schism_checks::linearizability::sequential_model::{Invocation, ModelVerdict};
+use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
+use std::time::Duration;
 use tiny_sort::stable::sort_by_key;
+
+/// The time that replicas get to converge, unless the history marks its final reads. Maelstrom waits this long.
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// A model for events from a file, selected by `schism check --model`.
 pub struct NamedModel {
@@ -245,7 +251,7 @@ impl<'a> KeyEvents<'a> {
 
     /// Like [`KeyEvents::reject`], with the reason `expected ..., found ...`.
     pub(crate) fn reject_value<T>(&self, index: usize, expected: &str, found: &Edn) -> Result<T, FormatError> {
-        self.reject(index, format!("expected {expected}, found {}", found.to_edn_string()))
+        self.reject(index, format!("expected {expected}, found {}", found.abbreviate()))
     }
 
     /// Returns the indices of the operations that may have taken effect.
@@ -253,34 +259,45 @@ impl<'a> KeyEvents<'a> {
         (0..self.operations.len()).filter(|index| self.operations[*index].completion != CompletionType::Fail)
     }
 
-    /// Returns the final reads. These are the marked ones, if the history has any. Otherwise, it does not show when the
-    /// replicas should have converged, and each process's last operation counts if it was invoked after every update.
+    /// Returns the reads that must show the converged state: the marked ones, if the history has any, and otherwise those
+    /// that follow a quiet period.
     fn final_reads(&self) -> BTreeSet<usize> {
         if self.history.marks_final_reads {
             let indices = 0..self.operations.len();
             return indices.filter(|index| self.operations[*index].is_final).collect();
         }
+        if self.history.lacks_times {
+            return BTreeSet::new();
+        }
 
-        // An update that was not acknowledged counts with its invocation.
-        let updates = (0..self.operations.len()).filter(|index| &*self.operations[*index].f != "read");
-        let last_update_time = updates
-            .map(|index| {
-                if self.is_ok(index) {
-                    self.end(index)
-                } else {
-                    self.start(index)
-                }
-            })
-            .max();
+        let quiet_from = self.last_update_time().max(self.history.last_nemesis_time);
+        let mut reads = self.last_reads();
+        reads.retain(|index| self.spans[*index].start >= quiet_from + QUIET_PERIOD);
+        reads
+    }
 
+    /// Returns the last operation of each process, if it is a read that was invoked after every update.
+    fn last_reads(&self) -> BTreeSet<usize> {
         let mut last_by_process = BTreeMap::new();
         for (index, span) in self.spans.iter().enumerate() {
             last_by_process.insert(span.client, index);
         }
+
+        let last_update_time = self.last_update_time();
         last_by_process
             .into_values()
-            .filter(|index| last_update_time.is_none_or(|time| self.start(*index) > time))
+            .filter(|index| self.spans[*index].start > last_update_time)
             .collect()
+    }
+
+    /// Returns the time of the last acknowledgement of an update. One that was not acknowledged counts with its invocation.
+    fn last_update_time(&self) -> ScenarioTime {
+        let updates = self.operations.iter().filter(|operation| &*operation.f != "read");
+        let times = updates.map(|update| match update.completion {
+            CompletionType::Ok => update.end,
+            CompletionType::Fail | CompletionType::Info => update.start,
+        });
+        times.max().unwrap_or(ScenarioTime::ZERO)
     }
 
     /// Returns the verdict for [`ConsistencyModel::Eventual`]. `calls` are the acknowledged reads, and the updates that may
@@ -291,7 +308,15 @@ impl<'a> KeyEvents<'a> {
         mut calls: Vec<IndexedCall<M::Op, M::Ret>>,
     ) -> ModelVerdict {
         sort_by_key(&mut calls, |call| call.at);
+
+        // Replicas that agree early have converged too, but an early read that is stale proves nothing.
         let final_reads = self.final_reads();
+        let must_have_converged = !final_reads.is_empty();
+        let compared_reads = if must_have_converged {
+            final_reads
+        } else {
+            self.last_reads()
+        };
 
         let mut history = Vec::new();
         for call in &calls {
@@ -306,12 +331,20 @@ impl<'a> KeyEvents<'a> {
             history.push(ReplicaCall {
                 invocation,
                 node: None,
-                is_final_read: final_reads.contains(&call.at),
+                is_final_read: compared_reads.contains(&call.at),
             });
         }
 
         let place = |index: usize| self.location(calls[index].at);
-        if let Some((_, mut evidence)) = eventual_consistency::check(model, &history, &place) {
+        if let Some((anomaly, mut evidence)) = eventual_consistency::check(model, &history, &place) {
+            if anomaly != Anomaly::ImpossibleRead && !must_have_converged {
+                return ModelVerdict::Inconclusive(format!(
+                    "the last reads differ or lack an update, but the replicas may not have had time to converge; mark \
+                     the final reads with `:final? true`, or record the :time of each event and read {} s after the \
+                     last update and fault",
+                    QUIET_PERIOD.as_secs()
+                ));
+            }
             for index in &mut evidence.operations {
                 *index = calls[*index].at;
             }
@@ -319,10 +352,10 @@ impl<'a> KeyEvents<'a> {
         }
 
         let has_update = calls.iter().any(|call| !model.is_read(&call.op) && call.ret.is_some());
-        if let Some(index) = final_reads.iter().find(|index| !self.is_ok(**index)) {
+        if let Some(index) = compared_reads.iter().find(|index| !self.is_ok(**index)) {
             let client = self.describe(*index);
-            ModelVerdict::Inconclusive(format!("the final read by {client} was not acknowledged"))
-        } else if final_reads.is_empty() {
+            ModelVerdict::Inconclusive(format!("the last read by {client} was not acknowledged"))
+        } else if compared_reads.is_empty() {
             ModelVerdict::Inconclusive("no read was invoked after the last update".to_owned())
         } else if !has_update {
             ModelVerdict::Inconclusive("no update was acknowledged".to_owned())

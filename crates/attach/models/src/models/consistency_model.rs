@@ -9,7 +9,7 @@ pub enum ConsistencyModel {
     /// Each operation takes effect at one instant between its invocation and its completion.
     Linearizable,
     /// Reads may be stale, but the final reads agree and reflect every acknowledged update. A read is final if it is
-    /// marked with `:final? true`. In a history without such marks, it is the last operation of its process, and is invoked after all updates have been invoked and all acknowledgements have been received.
+    /// marked with `:final? true` or, in a history without such marks, if it follows a quiet period.
     Eventual,
 }
 

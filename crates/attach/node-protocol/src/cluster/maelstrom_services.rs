@@ -78,7 +78,12 @@ impl BuiltinServices {
     }
 
     /// Lets one random replica gossip to another, and then passes the request to a random replica.
-    fn handle_last_write_wins(&mut self, seed: u64, request: StoreRequest) -> Value {
+    fn handle_last_write_wins(&mut self, seed: u64, mut request: StoreRequest) -> Value {
+        // Maelstrom's `lww-kv`, unlike its other stores, ignores `create_if_not_exists`.
+        if let StoreOp::Cas { create_if_missing, .. } = &mut request.op {
+            *create_if_missing = false;
+        }
+
         let random_replica = |index| rng::scale_below(self.sample(seed, index), LWW_REPLICAS as u64) as usize;
         let from = random_replica(0);
         let to = random_replica(1);
@@ -144,7 +149,8 @@ impl StoreRequest {
             "cas" => StoreOp::Cas {
                 from: field("from"),
                 to: field("to"),
-                create_if_missing: body["create_if_not_exists"] == Value::Bool(true),
+                // For Maelstrom, which is written in Clojure, every other value is true.
+                create_if_missing: !matches!(body["create_if_not_exists"], Value::Null | Value::Bool(false)),
             },
             _ => return None,
         };
@@ -334,6 +340,13 @@ mod tests {
             );
             assert_eq!(code(send(json!({ "type": "ts" }))), Some(NOT_SUPPORTED));
         }
+    }
+
+    #[test]
+    fn last_write_wins_cas_creates_no_key() {
+        let cas = json!({ "type": "cas", "key": "k", "from": 0, "to": 1, "create_if_not_exists": true });
+        let response = call(&mut BuiltinServices::default(), "n1", "lww-kv", cas);
+        assert_eq!(response["code"], json!(KEY_DOES_NOT_EXIST));
     }
 
     #[test]

@@ -284,6 +284,17 @@ pub struct NemesisEvent {
     pub at: ScenarioTime,
     /// The name of the action.
     pub name: String,
+    /// Its argument in EDN, if that is a single value.
+    pub argument: Option<String>,
+}
+
+impl fmt::Display for NemesisEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.argument {
+            Some(argument) => write!(f, "{} {argument}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
 }
 
 /// Interning tables for keys, clients and values that are not small integers.

@@ -5,11 +5,11 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Returns `true` for control characters, other than line feed and tab, and for bidirectional formatting characters
-/// (Boucher and Anderson, "Trojan Source", USENIX Security 2023).
+/// Returns `true` for control characters, other than line feed and tab, for bidirectional formatting characters
+/// (Boucher and Anderson, "Trojan Source", USENIX Security 2023), and for the two noncharacters that XML forbids.
 pub fn needs_escaping(character: char) -> bool {
     (character.is_control() && !matches!(character, '\n' | '\t'))
-        || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// Escapes control characters in the form `\u001b`, which is also valid in JSON and EDN.

@@ -1,6 +1,6 @@
 //! Writers for the history of a run on a model other than the key-value store, as Jepsen's events.
 
-use super::edn_parser::Edn;
+use super::edn_parser::{Edn, format_name};
 use super::jepsen_writer::{Phase, ProcessPool, sorted_events};
 use schism_checks::history::{Access, Call, History, Operation, OperationStatus, Progress};
 use schism_trace::HostId;
@@ -17,7 +17,7 @@ struct Event<'a> {
     kind: &'static str,
     f: &'a str,
     value: Json,
-    process: u32,
+    process: u64,
     /// The time in nanoseconds.
     time: u64,
     index: usize,
@@ -41,11 +41,12 @@ pub fn write_edn(history: &History, final_reads: &BTreeMap<u32, HostId>) -> Stri
             index,
             ..
         } = event;
-        let value = to_edn(&event.value).to_edn_string();
+        let f = format_name(f);
+        let value = to_edn(&event.value);
         let mark = if event.is_final_read { ", :final? true" } else { "" };
         let _ = writeln!(
             text,
-            "{{:type :{kind}, :f :{f}, :value {value}, :process {process}, :time {time}, :index {index}{mark}}}"
+            "{{:type :{kind}, :f {f}, :value {value}, :process {process}, :time {time}, :index {index}{mark}}}"
         );
     }
     text

@@ -4,7 +4,9 @@
 
 use super::FormatError;
 use schism_checks::history::columnar::InternedValue;
+use schism_checks::history::text_escaping::escape_control_chars;
 use std::borrow::Cow;
+use std::fmt;
 use tiny_sort::stable::sort;
 
 /// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.
@@ -57,24 +59,7 @@ impl Edn {
 
     /// Formats the value as canonical EDN. Two values have the same output if and only if they are equal.
     pub fn to_edn_string(&self) -> String {
-        let join = |values: &[Edn]| values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ");
-
-        match self {
-            Edn::Nil => "nil".to_owned(),
-            Edn::Bool(flag) => flag.to_string(),
-            Edn::Integer(number) => number.to_string(),
-            Edn::Other(text) => text.clone(),
-            Edn::Text(text) => format!("{text:?}"),
-            Edn::Keyword(name) => format!(":{name}"),
-            Edn::Vector(values) => format!("[{}]", join(values)),
-            Edn::Set(values) => format!("#{{{}}}", join(values)),
-            Edn::Map(entries) => {
-                let entries = entries
-                    .iter()
-                    .map(|(key, value)| format!("{} {}", key.to_edn_string(), value.to_edn_string()));
-                format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
-            }
-        }
+        self.to_string()
     }
 
     /// Formats the value for an error message, truncated to 60 characters.
@@ -103,6 +88,59 @@ impl Edn {
     }
 }
 
+impl fmt::Display for Edn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Edn::Nil => f.write_str("nil"),
+            Edn::Bool(flag) => write!(f, "{flag}"),
+            Edn::Integer(number) => write!(f, "{number}"),
+            Edn::Other(text) => f.write_str(text),
+            Edn::Text(text) => f.write_str(&format_string(text)),
+            Edn::Keyword(name) => write!(f, ":{name}"),
+            Edn::Vector(values) => write_sequence(f, "[", values, "]"),
+            Edn::Set(values) => write_sequence(f, "#{", values, "}"),
+            Edn::Map(entries) => {
+                f.write_str("{")?;
+                for (index, (key, value)) in entries.iter().enumerate() {
+                    let separator = if index == 0 { "" } else { ", " };
+                    write!(f, "{separator}{key} {value}")?;
+                }
+                f.write_str("}")
+            }
+        }
+    }
+}
+
+fn write_sequence(f: &mut fmt::Formatter<'_>, opening: &str, values: &[Edn], closing: &str) -> fmt::Result {
+    f.write_str(opening)?;
+    for (index, value) in values.iter().enumerate() {
+        let separator = if index == 0 { "" } else { " " };
+        write!(f, "{separator}{value}")?;
+    }
+    f.write_str(closing)
+}
+
+/// Formats `text` as an EDN string on one line.
+pub(super) fn format_string(text: &str) -> String {
+    let escaped = text
+        .replace('\\', r"\\")
+        .replace('"', r#"\""#)
+        .replace('\n', r"\n")
+        .replace('\r', r"\r")
+        .replace('\t', r"\t");
+    format!("\"{}\"", escape_control_chars(&escaped))
+}
+
+/// Formats the name of an operation as a keyword, or as a string if it is not a plain word. JSON allows any name.
+pub(super) fn format_name(name: &str) -> String {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.?!".contains(character);
+    if name.starts_with(|first: char| first.is_ascii_alphabetic()) && name.chars().all(is_plain) {
+        format!(":{name}")
+    } else {
+        format_string(name)
+    }
+}
+
 /// The bound below which `f64` represents every integer exactly.
 const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 
@@ -112,6 +150,10 @@ const MAX_EXACT_DIGITS: usize = 15;
 /// The maximum nesting depth.
 const MAX_DEPTH: usize = 64;
 
+/// The maximum number of elements in one value, at all depths. An element can take 32 times as much memory as text, and
+/// the checks copy single values.
+const MAX_ELEMENTS: usize = 2_000_000;
+
 /// A streaming parser for EDN or JSON values.
 #[derive(Clone)]
 pub(super) struct EdnReader<'a> {
@@ -119,6 +161,8 @@ pub(super) struct EdnReader<'a> {
     offset: usize,
     /// Whether the input is JSON, in which colons are separators and `null` is nil.
     is_json: bool,
+    /// The number of elements that have been read since the start of the outermost value.
+    elements: usize,
     /// The current line number, starting at 1.
     pub line: usize,
 }
@@ -129,6 +173,7 @@ impl<'a> EdnReader<'a> {
             text,
             offset: 0,
             is_json: false,
+            elements: 0,
             line: 1,
         }
     }
@@ -317,6 +362,10 @@ impl<'a> EdnReader<'a> {
         if depth > MAX_DEPTH {
             return self.error("values are nested too deeply");
         }
+        self.elements = if depth == 0 { 0 } else { self.elements + 1 };
+        if self.elements > MAX_ELEMENTS {
+            return self.error(&format!("a value has more than {MAX_ELEMENTS} elements"));
+        }
         self.skip_whitespace(depth)?;
 
         match self.rest() {
@@ -338,7 +387,7 @@ impl<'a> EdnReader<'a> {
 
     fn map(&mut self, depth: usize) -> Result<Edn, FormatError> {
         let mut values = self.sequence(depth)?.into_iter();
-        let mut entries = Vec::new();
+        let mut entries = Vec::with_capacity(values.len() / 2);
         while let Some(key) = values.next() {
             let Some(value) = values.next() else {
                 return self.error("a map has a key without a value");
@@ -408,6 +457,7 @@ impl<'a> EdnReader<'a> {
             match self.peek() {
                 Some(byte) if byte == closing => {
                     self.offset += 1;
+                    values.shrink_to_fit();
                     return Ok(values);
                 }
                 None => {
@@ -434,6 +484,8 @@ impl<'a> EdnReader<'a> {
                     Some(b'n') => bytes.push(b'\n'),
                     Some(b't') => bytes.push(b'\t'),
                     Some(b'r') => bytes.push(b'\r'),
+                    Some(b'b') => bytes.push(b'\x08'),
+                    Some(b'f') => bytes.push(b'\x0c'),
                     Some(byte @ (b'"' | b'\\' | b'/')) => bytes.push(byte),
                     Some(b'u') => {
                         let character = self.unicode_escape().ok_or_else(|| {

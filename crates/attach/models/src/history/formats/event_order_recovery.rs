@@ -141,12 +141,15 @@ impl OrderValidator {
     }
 }
 
+/// An event with its index.
+type Indexed<'a, Index> = (Index, Box<RawEvent<'a>>);
+
 /// Sorts events by index. A nemesis event without an index stays after the event that precedes it.
-pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<RawEvent<'_>>, FormatError> {
+pub(super) fn sort(events: Vec<Indexed<'_, Option<i64>>>) -> Result<Vec<Indexed<'_, i64>>, FormatError> {
     let mut sorted = Vec::with_capacity(events.len());
     let mut preceding_index = i64::MIN;
-    for (position, event) in events {
-        let index = match position.index {
+    for (index, event) in events {
+        let index = match index {
             Some(index) => index,
             None if event.is_nemesis() => preceding_index,
             None => {
@@ -161,11 +164,11 @@ pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<Raw
     sort_by_key(&mut sorted, |(index, _)| *index);
 
     check_distinct_indices(&sorted)?;
-    Ok(sorted.into_iter().map(|(_, event)| event).collect())
+    Ok(sorted)
 }
 
 /// Rejects two client events with the same index, because they have no known order.
-fn check_distinct_indices(sorted: &[(i64, RawEvent<'_>)]) -> Result<(), FormatError> {
+fn check_distinct_indices(sorted: &[Indexed<'_, i64>]) -> Result<(), FormatError> {
     let client_events = || sorted.iter().filter(|(_, event)| !event.is_nemesis());
     for ((previous_index, previous), (index, event)) in client_events().zip(client_events().skip(1)) {
         if previous_index == index {

@@ -7,6 +7,7 @@ use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
 use super::event_order_recovery::{self, EventPosition, OrderValidator};
 use super::outcome_fields::reports_success;
+use super::process_roles::{NonClients, ProcessRoles, is_nemesis, nemesis};
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
 use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
@@ -14,60 +15,96 @@ use std::borrow::Cow;
 /// Parses all events in the input of `reader`.
 pub(super) fn read(reader: EdnReader<'_>) -> Result<RawHistory, FormatError> {
     let is_one_line = !reader.rest().trim_ascii_end().contains(&b'\n');
-    let locate = |error| locate_error(error, is_one_line);
+    let mut source = EventSource {
+        reader,
+        is_one_line,
+        non_clients: NonClients::default(),
+    };
 
-    // Almost all histories are already in order, so pair events as they arrive instead of buffering them.
-    let mut builder = HistoryBuilder::new(is_one_line);
-    let mut order = OrderValidator::default();
-    // A pairing error is deferred, because it counts only if the events turn out to be in order.
-    let mut pairing_result = Ok(());
-    for_each_event(reader.clone(), is_one_line, |position, event| {
-        if !event.is_nemesis() {
-            order.observe(event.line, event.kind, &position);
-        }
-        if pairing_result.is_ok() {
-            pairing_result = builder.push(event);
-        }
-    })?;
-    if order.is_shuffled() {
-        return read_shuffled(reader, is_one_line);
+    // Almost all histories are in order and have only clients and a nemesis, so one pass is enough.
+    let mut pass = source.pair_in_line_order()?;
+    source.non_clients = std::mem::take(&mut pass.roles).into_non_clients();
+    if !source.non_clients.is_empty() {
+        drop(pass);
+        pass = source.pair_in_line_order()?;
+    }
+    if pass.order.is_shuffled() {
+        drop(pass);
+        return source.read_shuffled();
     }
 
-    order.finish().map_err(locate)?;
-    pairing_result.map_err(locate)?;
-    builder.finish().map_err(locate)
-}
-
-/// Buffers all events, and pairs them in the order of their indices.
-fn read_shuffled(reader: EdnReader<'_>, is_one_line: bool) -> Result<RawHistory, FormatError> {
     let locate = |error| locate_error(error, is_one_line);
-    let mut events = Vec::new();
-    for_each_event(reader, is_one_line, |position, event| events.push((position, event)))?;
-
-    let mut builder = HistoryBuilder::new(is_one_line);
-    for event in event_order_recovery::sort(events).map_err(locate)? {
-        builder.push(event).map_err(locate)?;
-    }
-    builder.finish().map_err(locate)
+    pass.order.finish().map_err(locate)?;
+    pass.pairing_result.map_err(locate)?;
+    pass.builder.finish().map_err(locate)
 }
 
-/// Calls `visit` with each event and its position. If the input is a single line, event numbers replace line numbers.
-fn for_each_event<'a>(
-    mut reader: EdnReader<'a>,
+/// An input that can be read several times.
+struct EventSource<'a> {
+    reader: EdnReader<'a>,
     is_one_line: bool,
-    mut visit: impl FnMut(EventPosition, RawEvent<'a>),
-) -> Result<(), FormatError> {
-    let mut number = 0;
-    reader.for_each_value(|reader| {
-        number += 1;
-        let line = if is_one_line { number } else { reader.line };
-        match parse_event(reader, line) {
-            Ok((position, event)) => visit(position, event),
-            Err(error) if is_one_line => return Err(locate_error(FormatError { line, ..error }, is_one_line)),
-            Err(error) => return Err(error),
+    non_clients: NonClients,
+}
+
+/// The result of pairing events as they arrive, and the evidence on whether that was right.
+struct LineOrderPass {
+    builder: HistoryBuilder,
+    /// A pairing error is deferred, because it counts only if the events turn out to be in order and to be of clients.
+    pairing_result: Result<(), FormatError>,
+    order: OrderValidator,
+    roles: ProcessRoles,
+}
+
+impl<'a> EventSource<'a> {
+    fn pair_in_line_order(&self) -> Result<LineOrderPass, FormatError> {
+        let mut pass = LineOrderPass {
+            builder: HistoryBuilder::new(self.is_one_line),
+            pairing_result: Ok(()),
+            order: OrderValidator::default(),
+            roles: ProcessRoles::default(),
+        };
+        self.for_each_event(|position, event| {
+            pass.roles.observe(&event.process, event.kind, &event.f);
+            if !event.is_nemesis() {
+                pass.order.observe(event.line, event.kind, &position);
+            }
+            if pass.pairing_result.is_ok() {
+                pass.pairing_result = pass.builder.push(event);
+            }
+        })?;
+        Ok(pass)
+    }
+
+    /// Buffers all events, and pairs them in the order of their indices.
+    fn read_shuffled(&self) -> Result<RawHistory, FormatError> {
+        let locate = |error| locate_error(error, self.is_one_line);
+        // An event is large, and sorting needs several copies of the list.
+        let mut events = Vec::new();
+        self.for_each_event(|position, event| events.push((position.index, Box::new(event))))?;
+
+        let mut builder = HistoryBuilder::new(self.is_one_line);
+        for (_, event) in event_order_recovery::sort(events).map_err(locate)? {
+            builder.push(*event).map_err(locate)?;
         }
-        Ok(())
-    })
+        builder.finish().map_err(locate)
+    }
+
+    /// Calls `visit` with each event and its position. If the input is a single line, event numbers replace line
+    /// numbers.
+    fn for_each_event(&self, mut visit: impl FnMut(EventPosition, RawEvent<'a>)) -> Result<(), FormatError> {
+        let is_one_line = self.is_one_line;
+        let mut number = 0;
+        self.reader.clone().for_each_value(|reader| {
+            number += 1;
+            let line = if is_one_line { number } else { reader.line };
+            match parse_event(reader, line, &self.non_clients) {
+                Ok((position, event)) => visit(position, event),
+                Err(error) if is_one_line => return Err(locate_error(FormatError { line, ..error }, is_one_line)),
+                Err(error) => return Err(error),
+            }
+            Ok(())
+        })
+    }
 }
 
 /// Returns `true` if the first map in the EDN input could be an event.
@@ -85,7 +122,11 @@ pub(super) fn starts_with_event(text: &[u8]) -> bool {
     false
 }
 
-fn parse_event<'a>(reader: &mut EdnReader<'a>, line: usize) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
+fn parse_event<'a>(
+    reader: &mut EdnReader<'a>,
+    line: usize,
+    non_clients: &NonClients,
+) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
     let is_map = reader.enter_map()?;
     if !is_map {
         return Err(FormatError::new(
@@ -97,8 +138,9 @@ fn parse_event<'a>(reader: &mut EdnReader<'a>, line: usize) -> Result<(EventPosi
     let mut fields = EventFields::read(reader)?;
     // JSON has no keywords.
     if reader.is_json() && matches!(fields.process.name(), Some("nemesis" | ":nemesis")) {
-        fields.process = Edn::Keyword("nemesis".to_owned());
+        fields.process = nemesis();
     }
+    fields.process = non_clients.rename(fields.process);
     // Porcupine's key-value store represents an absent key as the empty string.
     if fields.key.is_some() && matches!(&fields.value, Some(Edn::Text(text)) if text.is_empty()) {
         fields.value = Some(Edn::Nil);
@@ -157,7 +199,7 @@ impl<'a> EventFields<'a> {
             return Err(invalid(":process is missing"));
         }
 
-        let is_nemesis = self.process.keyword() == Some("nemesis");
+        let is_nemesis = is_nemesis(&self.process);
         let kind = match self.kind {
             Some(kind) => kind,
             None if is_nemesis => EventType::Info,

@@ -10,6 +10,7 @@
 use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
 use super::log_line_filter::{LogFilter, is_acknowledged_operation, log_message};
+use super::process_roles::{NonClients, ProcessRoles, is_nemesis};
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory};
 use std::borrow::Cow;
 
@@ -22,6 +23,7 @@ const CORE_LOGGER: &[u8] = b"jepsen.core";
 pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
     let mut parser = LogParser {
         is_log: find(text, b"jepsen.").is_some(),
+        non_clients: find_non_clients(text),
         ..LogParser::default()
     };
 
@@ -35,11 +37,25 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
     parser.builder.finish()
 }
 
+/// Returns the processes that are not clients. Malformed events are skipped here, and reported when they are parsed.
+fn find_non_clients(text: &[u8]) -> NonClients {
+    let mut roles = ProcessRoles::default();
+    for event_line in text.split(|byte| *byte == b'\n').filter_map(split_event) {
+        if let Ok(Some(process)) = parse_process(event_line.process)
+            && let Ok((kind, f)) = read_type_and_name(&mut EdnReader::new(event_line.rest), 1)
+        {
+            roles.observe(&process, kind, &f);
+        }
+    }
+    roles.into_non_clients()
+}
+
 /// The state of the parser between lines.
 #[derive(Default)]
 struct LogParser {
     builder: HistoryBuilder,
     filter: LogFilter,
+    non_clients: NonClients,
     /// `false` for a `history.txt`, which contains only events and their errors.
     is_log: bool,
     /// Whether the line continues an error or a message of another logger, which may quote requests and operations.
@@ -67,7 +83,7 @@ impl LogParser {
             return Err(FormatError::new(line_number, reason));
         }
 
-        let ends_with_error = parse_event(line_number, event_line, &mut self.builder)?;
+        let ends_with_error = parse_event(line_number, event_line, &self.non_clients, &mut self.builder)?;
         // The text of an error may continue on the following lines.
         self.is_free_text = ends_with_error;
         self.has_events = true;
@@ -273,11 +289,17 @@ fn read_type_and_name<'a>(reader: &mut EdnReader<'a>, line: usize) -> Result<(Ev
 }
 
 /// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
-fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
+fn parse_event(
+    line: usize,
+    event_line: EventLine<'_>,
+    non_clients: &NonClients,
+    builder: &mut HistoryBuilder,
+) -> Result<bool, FormatError> {
     let at_line = |error: FormatError| FormatError { line, ..error };
     let Some(process) = parse_process(event_line.process).map_err(at_line)? else {
         return Err(FormatError::new(line, "the process is missing"));
     };
+    let process = non_clients.rename(process);
 
     // The rest of the line is `type operation [value [error text]]`.
     let mut reader = EdnReader::new(event_line.rest);
@@ -285,7 +307,7 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
     let (value, error_text) = match reader.next() {
         Ok(value) => (value, reader.rest().trim_ascii()),
         // Nemesis values do not have to be parseable.
-        Err(_) if process.keyword() == Some("nemesis") => (None, event_line.rest),
+        Err(_) if is_nemesis(&process) => (None, event_line.rest),
         Err(error) => return Err(at_line(error)),
     };
     let has_error = !matches!(error_text, b"" | b"nil");

@@ -1,5 +1,6 @@
 //! Writer for Jepsen's EDN format. The `event_parser` module reads it.
 
+use super::edn_parser::{format_name, format_string};
 use super::format_id;
 use schism_checks::history::ColumnarHistory;
 use schism_checks::history::columnar::{
@@ -16,24 +17,16 @@ use tiny_sort::stable::sort;
 /// Some operations have no Jepsen equivalent. A delete becomes a write of nil. A cas that found an unexpected value
 /// becomes a read of that value, because Jepsen's `:fail` cannot report the value. The arguments of such a cas are kept
 /// under `:cas`. If it did not report the value, it fails with Maelstrom's `:precondition-failed`. After an
-/// indeterminate outcome, a client continues as a new process.
+/// indeterminate outcome, a client continues as a new process. Jepsen skips a process that is not an integer, so a
+/// client with a name gets a number, and keeps its name under `:client`.
 pub fn write(columns: &ColumnarHistory) -> String {
-    const ESTIMATED_BYTES_PER_OPERATION: usize = 160;
-
-    let events = sorted_events((0..columns.len()).map(|row| columns.starts[row]..columns.ends[row]));
-    // An operation that never ends gets its completion at the time of the last other event.
-    let last_time = events
-        .iter()
-        .rfind(|event| event.time != ScenarioTime::NEVER)
-        .map_or(ScenarioTime::ZERO, |event| event.time);
-
     let mut processes = ProcessPool::new(columns);
     let mut process_of = vec![0; columns.len()];
-    let mut text = String::with_capacity(ESTIMATED_BYTES_PER_OPERATION * columns.len());
+    let mut output = EventWriter::default();
     let mut nemesis_events = columns.nemesis_events.iter().peekable();
-    for (index, event) in events.into_iter().enumerate() {
+    for event in sorted_events((0..columns.len()).map(|row| columns.starts[row]..columns.ends[row])) {
         while let Some(nemesis_event) = nemesis_events.next_if(|next| next.at <= event.time) {
-            text.push_str(&format_nemesis_event(nemesis_event));
+            output.push_nemesis_action(nemesis_event);
         }
 
         let row = columns.row(event.row);
@@ -45,17 +38,52 @@ pub fn write(columns: &ColumnarHistory) -> String {
         }
 
         let kind = event_type(&row, event.phase);
-        let CallFields { f, value, extra } = call_fields(&columns.interned, &row, event.phase);
+        let CallFields { f, value, mut extra } = call_fields(&columns.interned, &row, event.phase);
         let key = format_id(&columns.interned.keys, row.key, format_interned);
-        let process = format_id(&columns.interned.clients, process_of[event.row], format_interned);
-        let nanos = event.time.min(last_time).as_nanos();
-        let _ = writeln!(
-            text,
-            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {process}, :time {nanos}, \
-             :index {index}{extra}}}"
-        );
+        let process = process_of[event.row];
+        if let Some(name) = columns.interned.clients.get(&row.client) {
+            extra += &format!(", :client {}", format_interned(name));
+        }
+        let fields = format!(":type :{kind}, :f :{f}, :value [{key} {value}], :process {process}");
+        output.push(&fields, event.time, &extra);
     }
-    text
+
+    for nemesis_event in nemesis_events {
+        output.push_nemesis_action(nemesis_event);
+    }
+    output.text
+}
+
+/// Writes events with the consecutive indices and the ordered times that `jepsen.history` expects of all of them.
+#[derive(Default)]
+struct EventWriter {
+    text: String,
+    next_index: usize,
+    last_time: ScenarioTime,
+}
+
+impl EventWriter {
+    /// Writes an event. Each of its `extra` fields is preceded by a comma.
+    fn push(&mut self, fields: &str, time: ScenarioTime, extra: &str) {
+        // An operation that never ends gets its completion at the time of the last other event.
+        if time != ScenarioTime::NEVER {
+            self.last_time = self.last_time.max(time);
+        }
+
+        let nanos = self.last_time.as_nanos();
+        let index = self.next_index;
+        let _ = writeln!(self.text, "{{{fields}, :time {nanos}, :index {index}{extra}}}");
+        self.next_index += 1;
+    }
+
+    /// Writes a nemesis action, which Jepsen logs twice: at its start and at its end.
+    fn push_nemesis_action(&mut self, action: &NemesisEvent) {
+        let f = format_name(&action.name);
+        let value = action.argument.as_deref().unwrap_or("nil");
+        let fields = format!(":type :info, :f {f}, :value {value}, :process :nemesis");
+        self.push(&fields, action.at, "");
+        self.push(&fields, action.at, "");
+    }
 }
 
 /// The invocation or the completion of the operation in a row.
@@ -151,23 +179,16 @@ fn call_fields(interned: &InternTable, row: &OperationRow, phase: Phase) -> Call
 
 fn format_interned(interned: &InternedValue) -> String {
     match interned {
-        InternedValue::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+        InternedValue::Text(text) => format_string(text),
         InternedValue::Other(spelling) => spelling.clone(),
     }
-}
-
-/// Formats a nemesis action, which Jepsen logs twice: at its start and at its end.
-fn format_nemesis_event(event: &NemesisEvent) -> String {
-    let nanos = event.at.as_nanos();
-    let (f, value) = event.name.split_once(' ').unwrap_or((&event.name, "nil"));
-    format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {nanos}}}\n").repeat(2)
 }
 
 /// The idle Jepsen processes of each client. A process runs one operation at a time and is retired after an
 /// indeterminate outcome.
 pub(super) struct ProcessPool {
-    next: u32,
-    free: BTreeMap<u32, Vec<u32>>,
+    next: u64,
+    free: BTreeMap<u32, Vec<u64>>,
 }
 
 impl ProcessPool {
@@ -179,20 +200,26 @@ impl ProcessPool {
             .iter()
             .copied()
             .filter(|client| !client_names.contains_key(client));
-        ProcessPool::after(numbers)
+
+        // A client with a name has no number of its own.
+        let free = client_names.keys().map(|client| (*client, Vec::new())).collect();
+        ProcessPool {
+            free,
+            ..ProcessPool::after(numbers)
+        }
     }
 
     /// Creates a pool whose new processes have higher numbers than all `clients`.
     pub(super) fn after(clients: impl Iterator<Item = u32>) -> ProcessPool {
         ProcessPool {
-            next: clients.max().map_or(0, |max| max + 1),
+            next: clients.max().map_or(0, |max| u64::from(max) + 1),
             free: BTreeMap::new(),
         }
     }
 
-    pub(super) fn acquire(&mut self, client: u32) -> u32 {
+    pub(super) fn acquire(&mut self, client: u32) -> u64 {
         // A client's first process has the client's own number.
-        let free = self.free.entry(client).or_insert_with(|| vec![client]);
+        let free = self.free.entry(client).or_insert_with(|| vec![client.into()]);
         if let Some(process) = free.pop() {
             return process;
         }
@@ -202,7 +229,7 @@ impl ProcessPool {
         process
     }
 
-    pub(super) fn release(&mut self, client: u32, process: u32) {
+    pub(super) fn release(&mut self, client: u32, process: u64) {
         self.free.entry(client).or_default().push(process);
     }
 }

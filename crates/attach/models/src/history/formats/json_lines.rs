@@ -23,8 +23,8 @@ use schism_checks::history::columnar::{CompletionType, InternTable, InternedValu
 use schism_trace::time::ScenarioTime;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 /// The schema of a JSON history.
@@ -170,8 +170,7 @@ fn last_line_of(text: &[u8], id: u32) -> usize {
 }
 
 /// The fields of one line. Types are checked after parsing so that errors can name the field.
-#[derive(Default, Deserialize)]
-#[serde(default, bound(deserialize = "'de: 'a"))]
+#[derive(Default)]
 struct JsonOperation<'a> {
     id: FieldValue<'a>,
     client: FieldValue<'a>,
@@ -188,8 +187,39 @@ struct JsonOperation<'a> {
     seen: FieldValue<'a>,
     ok: FieldValue<'a>,
     found: FieldValue<'a>,
-    #[serde(flatten)]
-    other: BTreeMap<String, serde_json::Value>,
+    /// The unknown fields. They stay text, because `#[serde(flatten)]` would take a hundred times as much memory.
+    other: Vec<(Cow<'a, str>, &'a RawValue)>,
+}
+
+impl<'de> Deserialize<'de> for JsonOperation<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JsonOperation<'de>, D::Error> {
+        deserializer.deserialize_map(OperationVisitor)
+    }
+}
+
+struct OperationVisitor;
+
+impl<'de> Visitor<'de> for OperationVisitor {
+    type Value = JsonOperation<'de>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object with the fields of an operation")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JsonOperation<'de>, A::Error> {
+        let mut operation = JsonOperation::default();
+        while let Some(name) = map.next_key::<FieldValue<'de>>()? {
+            let FieldValue::Text(name) = name else {
+                unreachable!("the keys of a JSON object are strings");
+            };
+            match operation.field_mut(&name) {
+                Some(field @ FieldValue::Missing) => *field = map.next_value()?,
+                Some(_) => return Err(de::Error::custom(format!("duplicate field `{name}`"))),
+                None => operation.other.push((name, map.next_value()?)),
+            }
+        }
+        Ok(operation)
+    }
 }
 
 impl<'a> JsonOperation<'a> {
@@ -199,6 +229,26 @@ impl<'a> JsonOperation<'a> {
             return Err(LineError::Array);
         }
         serde_json::from_str(line).map_err(LineError::Json)
+    }
+
+    fn field_mut(&mut self, name: &str) -> Option<&mut FieldValue<'a>> {
+        Some(match name {
+            "id" => &mut self.id,
+            "client" => &mut self.client,
+            "process" => &mut self.process,
+            "key" => &mut self.key,
+            "op" => &mut self.op,
+            "status" => &mut self.status,
+            "start" => &mut self.start,
+            "end" => &mut self.end,
+            "out" => &mut self.out,
+            "val" => &mut self.val,
+            "old" => &mut self.old,
+            "seen" => &mut self.seen,
+            "ok" => &mut self.ok,
+            "found" => &mut self.found,
+            _ => return None,
+        })
     }
 
     /// Validates the fields and converts them to a row, whose ID is `next_id` unless the line has its own.
@@ -304,9 +354,9 @@ impl<'a> JsonOperation<'a> {
             RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
         );
         for (name, value) in &self.other {
-            let Ok(value) = EdnReader::json(value.to_string().as_bytes()).read_value() else {
-                continue;
-            };
+            // A value that is too large or too deep to parse is still an error if the name of its field says so.
+            let parsed = EdnReader::json(value.get().as_bytes()).read_value();
+            let value = parsed.unwrap_or_else(|_| Edn::Other(value.get().to_owned()));
             match check_no_failure(name, &value) {
                 Err(failure) if is_absent && failure.is_missing_key() => {}
                 result => result?,

@@ -3,7 +3,7 @@
 //!
 //! Parsers take bytes, report errors with a line number and never panic. Events of any data type are parsed into a
 //! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that
-//! other checkers can read. Compression and file I/O are left to the caller.
+//! other checkers can read. Compression, encodings and file I/O are left to the caller.
 
 mod call_writer;
 mod completion_check;
@@ -17,6 +17,7 @@ mod json_lines;
 mod log_line_filter;
 mod outcome_fields;
 mod porcupine_json;
+mod process_roles;
 mod raw_history;
 mod register_conversion;
 
@@ -78,7 +79,7 @@ impl FormatError {
 
 /// Detects the format of a history. Returns `None` if the format is not recognized.
 pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
-    let mut text = strip_byte_order_mark(text).trim_ascii_start();
+    let mut text = text.trim_ascii_start();
     while text.starts_with(b";") {
         let comment_length = text.iter().take_while(|byte| **byte != b'\n').count();
         text = text[comment_length..].trim_ascii_start();
@@ -123,11 +124,6 @@ fn guess_format_from_start(text: &[u8]) -> FormatGuess {
     }
 }
 
-/// Skips the byte order mark that some editors add.
-fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
-    text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
-}
-
 /// The parsed contents of a history file.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "only one value exists per file")]
@@ -144,7 +140,6 @@ pub enum HistoryFileContents {
 /// Returns an error if the input is empty, its format is not recognized, or a line is malformed.
 pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<HistoryFileContents, FormatError> {
     let unknown = "unrecognized format: expected JSON, Jepsen EDN, a Jepsen log or porcupine's key-value format";
-    let text = strip_byte_order_mark(text);
 
     match format.or_else(|| detect_format(text)) {
         Some(HistoryFormat::Json) => match JsonSchema::detect(text) {

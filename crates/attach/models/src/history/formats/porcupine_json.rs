@@ -13,7 +13,7 @@ use super::edn_parser::{Edn, EdnReader};
 use super::outcome_fields::{ReportedFailure, check_no_failure, reports_success};
 use super::{FIRST_NAME_ID, FormatError, Interner, check_time, sort_by_invocation};
 use schism_checks::history::ColumnarHistory;
-use schism_checks::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
+use schism_checks::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
 use schism_trace::time::ScenarioTime;
 use serde_json::json;
 use std::fmt::Write;
@@ -188,8 +188,8 @@ fn parse_time(operation: &Edn, field: &'static str) -> Result<ScenarioTime, Oper
 /// Parses a key, where `k7` is the number 7.
 fn parse_key(input: &Edn, interner: &mut Interner) -> Result<u32, OperationError> {
     let name = require(input, "key")?.name().ok_or(OperationError::InvalidKey)?;
-    match name.strip_prefix('k').and_then(|digits| digits.parse().ok()) {
-        Some(number @ 0..FIRST_NAME_ID) => Ok(number),
+    match name.strip_prefix('k').and_then(InternTable::parse_number) {
+        Some(number) if number < u64::from(FIRST_NAME_ID) => Ok(number as u32),
         _ => Ok(interner.key(parse_interned(name))),
     }
 }

@@ -6,6 +6,7 @@
 use super::completion_check::{UPDATE_OPS, check_completion};
 use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, check_no_failure};
+use super::process_roles::is_nemesis;
 use super::{FormatError, Interner, check_time};
 use schism_checks::history::columnar::{CompletionType, InternedValue, NemesisEvent};
 use schism_trace::time::ScenarioTime;
@@ -21,6 +22,10 @@ pub struct RawHistory {
     pub operations: Vec<RawOperation>,
     /// The nemesis actions.
     pub nemesis_events: Vec<NemesisEvent>,
+    /// The time of the last event of the nemesis, which may be the completion of an action.
+    pub last_nemesis_time: ScenarioTime,
+    /// Whether any event has no time. The times of operations then give their order, but no durations.
+    pub lacks_times: bool,
     /// The names of processes that are not numbers below 2^31, by process ID.
     pub processes: BTreeMap<u32, InternedValue>,
     /// Whether an `inc` without an amount returned a number. Such a number is the counter's new total.
@@ -160,7 +165,7 @@ impl EventType {
 /// The invocation or completion of an operation by a process.
 pub(super) struct RawEvent<'a> {
     pub line: usize,
-    /// The process. Any value other than `:nemesis` identifies a client.
+    /// The process, which is `:nemesis` for all that are not clients.
     pub process: Edn,
     pub kind: EventType,
     pub f: Cow<'a, str>,
@@ -175,7 +180,7 @@ pub(super) struct RawEvent<'a> {
 
 impl RawEvent<'_> {
     pub(crate) fn is_nemesis(&self) -> bool {
-        self.process.keyword() == Some("nemesis")
+        is_nemesis(&self.process)
     }
 
     /// Creates an error that names the process, followed by `problem`.
@@ -218,6 +223,15 @@ const QUERY_OPS: [&str; 5] = ["read", "get", "r", "dequeue", "drain"];
 /// Operations that no model supports. They must be recognized in a log, so that the history is rejected.
 const UNSUPPORTED_OPS: [&str; 2] = ["txn", "transfer"];
 
+/// Operations that need no value.
+const VALUELESS_OPS: [&str; 5] = ["delete", "del", "remove", "acquire", "release"];
+
+/// Returns `true` if `f` is an operation of a model, even of one that is not supported.
+pub(super) fn is_model_operation(f: &str) -> bool {
+    let names: [&[&str]; 4] = [&QUERY_OPS, &UPDATE_OPS, &VALUELESS_OPS, &UNSUPPORTED_OPS];
+    names.iter().any(|names| names.contains(&f)) || ALIASES.iter().any(|(alias, _)| *alias == f)
+}
+
 /// Pairs invocations with completions.
 ///
 /// Events must arrive in the order in which they happened. They are assigned strictly increasing times, which preserves
@@ -232,7 +246,7 @@ pub(super) struct HistoryBuilder {
     missing_values: BTreeSet<usize>,
     /// The nemesis action in progress. The next nemesis event with the same name completes it.
     pending_nemesis: Option<Arc<str>>,
-    names: Vec<Arc<str>>,
+    names: BTreeSet<Arc<str>>,
     last_time: Option<ScenarioTime>,
 }
 
@@ -252,6 +266,8 @@ impl HistoryBuilder {
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let event = event.normalize_outcome()?;
         let now = check_time(event.line, self.next_time(event.time))?;
+
+        self.history.lacks_times |= event.time.is_none();
 
         let f = self.intern(&event.f);
         if event.is_nemesis() {
@@ -356,10 +372,7 @@ impl HistoryBuilder {
 
     /// Returns `true` if `f` is a well-known operation name or has occurred in an earlier event.
     pub(crate) fn is_known_op(&self, f: &str) -> bool {
-        QUERY_OPS.contains(&f)
-            || UPDATE_OPS.contains(&f)
-            || UNSUPPORTED_OPS.contains(&f)
-            || self.names.iter().any(|known| **known == *f)
+        QUERY_OPS.contains(&f) || UPDATE_OPS.contains(&f) || UNSUPPORTED_OPS.contains(&f) || self.names.contains(f)
     }
 
     /// Returns the history. Operations that are still pending are indeterminate.
@@ -401,27 +414,29 @@ impl HistoryBuilder {
 
     /// Interns an operation name.
     fn intern(&mut self, f: &str) -> Arc<str> {
-        if let Some(known) = self.names.iter().find(|known| ***known == *f) {
+        if let Some(known) = self.names.get(f) {
             return known.clone();
         }
-        self.names.push(f.into());
-        self.names[self.names.len() - 1].clone()
+        let name: Arc<str> = f.into();
+        self.names.insert(name.clone());
+        name
     }
 
     /// Records a nemesis event. A second event with the same name completes the action.
     fn push_nemesis(&mut self, f: Arc<str>, value: &Edn, at: ScenarioTime) {
+        self.history.last_nemesis_time = self.history.last_nemesis_time.max(at);
         let pending = self.pending_nemesis.take();
         if pending.as_ref() == Some(&f) {
             return;
         }
 
-        let name = match value {
-            Edn::Nil => f.to_string(),
-            value if value.is_collection() => f.to_string(),
-            value => format!("{f} {}", value.to_edn_string()),
-        };
+        let is_single_value = *value != Edn::Nil && !value.is_collection();
+        self.history.nemesis_events.push(NemesisEvent {
+            at,
+            name: f.to_string(),
+            argument: is_single_value.then(|| value.to_edn_string()),
+        });
         self.pending_nemesis = Some(f);
-        self.history.nemesis_events.push(NemesisEvent { at, name });
     }
 }
 
@@ -532,7 +547,7 @@ fn check_no_keyed_query(
         unkeyed.f,
         keyed.f,
         keyed.line,
-        keyed.argument.to_edn_string()
+        keyed.argument.abbreviate()
     );
     Err(FormatError::new(unkeyed.line, reason))
 }

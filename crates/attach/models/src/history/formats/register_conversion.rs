@@ -56,7 +56,7 @@ impl RawHistory {
 
 /// The reason that an operation is not, or may not be, an operation on a register.
 #[derive(Debug, thiserror::Error)]
-enum ConversionError {
+enum ConversionError<'a> {
     #[error("more than 2^32 operations")]
     TooManyOperations,
     #[error("{}", unknown_op_message(.f))]
@@ -64,7 +64,7 @@ enum ConversionError {
     #[error("a value appended to a register must be a string")]
     AppendOfNonString,
     #[error("{}", invalid_cas_message(.0))]
-    InvalidCas(Edn),
+    InvalidCas(&'a Edn),
     #[error("a cas to nil is not supported")]
     CasToNil,
     #[error("the value of this indeterminate write is unknown, because this history reports values only on completion")]
@@ -76,7 +76,7 @@ enum ConversionError {
     #[error("a value appended to a register must be a string; choose a model with --model")]
     AmbiguousAppend,
     #[error("{}", ambiguous_collection_message(.0))]
-    AmbiguousCollection(Edn),
+    AmbiguousCollection(&'a Edn),
     #[error(
         "an append of {} returned {}, but a register would not return that value; choose a model with --model",
         .argument.abbreviate(),
@@ -113,14 +113,18 @@ impl RegisterOpKind {
         })
     }
 
-    fn from_operation(operation: &RawOperation) -> Result<RegisterOpKind, ConversionError> {
+    fn from_operation(operation: &RawOperation) -> Result<RegisterOpKind, ConversionError<'_>> {
         let f = &operation.f;
         RegisterOpKind::parse(f).ok_or_else(|| ConversionError::UnknownOp { f: f.to_string() })
     }
 }
 
 /// Converts the operation at `index` of the history to a row with that ID.
-fn to_row(index: usize, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, ConversionError> {
+fn to_row<'a>(
+    index: usize,
+    operation: &'a RawOperation,
+    interner: &mut Interner,
+) -> Result<OperationRow, ConversionError<'a>> {
     let id = u32::try_from(index).map_err(|_| ConversionError::TooManyOperations)?;
     let kind = RegisterOpKind::from_operation(operation)?;
     let mut call = to_call(kind, operation, interner)?;
@@ -153,11 +157,11 @@ fn to_row(index: usize, operation: &RawOperation, interner: &mut Interner) -> Re
 }
 
 /// Returns the call of `operation`, and interns its values.
-fn to_call(
+fn to_call<'a>(
     kind: RegisterOpKind,
-    operation: &RawOperation,
+    operation: &'a RawOperation,
     interner: &mut Interner,
-) -> Result<RegisterCall, ConversionError> {
+) -> Result<RegisterCall, ConversionError<'a>> {
     // Nil is an absent value, and a non-negative integer is its own ID.
     let mut value_id = |value: &Edn| match value {
         Edn::Nil => None,
@@ -185,7 +189,7 @@ fn to_call(
                 let new = value_id(&pair[1]).ok_or(ConversionError::CasToNil)?;
                 RegisterCall::Cas { expected, new }
             }
-            _ => return Err(ConversionError::InvalidCas(request.clone())),
+            _ => return Err(ConversionError::InvalidCas(request)),
         },
     };
     Ok(call)
@@ -301,7 +305,7 @@ fn check_unambiguous(operations: &[RawOperation]) -> Result<(), FormatError> {
 }
 
 /// Returns an error if `operation` alone suggests a model other than a register.
-fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
+fn check_operation(operation: &RawOperation) -> Result<(), ConversionError<'_>> {
     let RawOperation { f, argument, .. } = operation;
     let kind = RegisterOpKind::from_operation(operation)?;
 
@@ -318,7 +322,7 @@ fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
         _ => &Edn::Nil,
     };
     if let Some(collection) = find_collection(kind, argument, response) {
-        return Err(ConversionError::AmbiguousCollection(collection.clone()));
+        return Err(ConversionError::AmbiguousCollection(collection));
     }
 
     // An append that returns more than an acknowledgement may be reporting an index in a log.

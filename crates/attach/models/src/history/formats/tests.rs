@@ -10,6 +10,7 @@ use schism_trace::time::ScenarioTime;
 mod contradictory_completions;
 mod free_text_in_logs;
 mod input_format_variants;
+mod non_client_processes;
 mod out_of_order_events;
 mod state_errors;
 mod unknown_outcomes;

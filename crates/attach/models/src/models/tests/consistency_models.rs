@@ -4,10 +4,22 @@ use super::super::{ConsistencyModel, infer_model};
 use super::handwritten_histories::{read, to_edn};
 use super::validity;
 use schism_checks::SearchBudget;
+use std::time::Duration;
 
-/// Returns whether the events are valid, or `None` if the check is inconclusive.
+/// Returns whether the events are valid, or `None` if the check is inconclusive. They are a minute apart.
 fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {
-    let history = read(&to_edn(text));
+    is_valid_with_interval(text, consistency, Some(Duration::from_secs(60)))
+}
+
+/// Like [`is_valid`], for events that are `interval` apart, or have no times.
+fn is_valid_with_interval(text: &str, consistency: ConsistencyModel, interval: Option<Duration>) -> Option<bool> {
+    let mut events = String::new();
+    for (index, event) in (0..).zip(to_edn(text).lines()) {
+        let time = interval.map_or(-1, |interval| index * interval.as_nanos() as i64);
+        events += &format!("{{:time {time}, {}\n", &event[1..]);
+    }
+
+    let history = read(&events);
     let model = infer_model(&history).unwrap_or_else(|| panic!("cannot infer a model: {text}"));
     let verdicts = model.check(&history, consistency, SearchBudget::default()).unwrap();
     validity(&verdicts[0].verdict)
@@ -59,6 +71,39 @@ fn eventual_consistency_depends_on_final_reads() {
         expect(INCONCLUSIVE, &[read(ALICE, first_add), unanswered_read]);
         expect(INCONCLUSIVE, &[second_add("ok")]);
     }
+}
+
+#[test]
+fn stale_read_is_a_violation_only_after_a_quiet_period() {
+    let seconds = |seconds| Some(Duration::from_secs(seconds));
+    for (stale, current, impossible) in [("[]", "[1]", "[1 9]"), ("0", "1", "9")] {
+        let is_valid = |between: &str, result: &str, interval| {
+            let text = format!("invoke 0 add 1; ok 0 add 1; {between} invoke 1 read nil; ok 1 read {result}");
+            is_valid_with_interval(&text, ConsistencyModel::Eventual, interval)
+        };
+
+        assert_eq!(is_valid("", stale, seconds(10)), Some(false));
+        for too_short in [seconds(9), None] {
+            assert_eq!(is_valid("", stale, too_short), None);
+            assert_eq!(is_valid("", current, too_short), Some(true));
+            assert_eq!(is_valid("", impossible, too_short), Some(false));
+        }
+
+        // The period starts again when the nemesis has completed its last action.
+        let heal = "info :nemesis heal nil; info :nemesis heal nil;";
+        assert_eq!(is_valid(heal, stale, seconds(9)), None);
+        assert_eq!(is_valid(heal, stale, seconds(10)), Some(false));
+    }
+}
+
+#[test]
+fn early_last_read_is_not_compared_with_the_final_reads() {
+    let text = "invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read []; invoke 2 read nil; ok 2 read [1]";
+    let interval = Some(Duration::from_secs(4));
+    assert_eq!(
+        is_valid_with_interval(text, ConsistencyModel::Eventual, interval),
+        Some(true)
+    );
 }
 
 #[test]

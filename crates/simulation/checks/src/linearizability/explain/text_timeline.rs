@@ -366,7 +366,7 @@ impl Timeline {
         axis.dedup();
 
         let nemesis_rows = nemesis_events.iter().map(|event| TimelineRow::Nemesis {
-            name: event.name.clone(),
+            name: event.to_string(),
             time: format_time(event.at),
             step: Tick::start(event.at).step_on(&axis),
         });

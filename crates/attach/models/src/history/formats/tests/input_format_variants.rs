@@ -41,7 +41,6 @@ fn logs_are_parsed_with_any_line_prefix() {
         lines("", "   "),
         lines("", "\t").replace('\n', "\r\n"),
         lines("    17\t", " "),
-        format!("\u{feff}{}", lines("", "\t")),
         format!(
             "Testing etcd\n\n{{:perf 3}}\nINFO jepsen.core - Begins\n{}",
             lines("INFO jepsen.util - ", "\t")
@@ -354,7 +353,7 @@ fn json_events_are_parsed_as_json() {
 }
 
 #[test]
-fn any_process_other_than_nemesis_is_a_client() {
+fn clients_may_have_names() {
     let event = |process: &str, rest: &str| format!("{{:process {process}, {rest}}}\n");
     let mut text = event("\"alice\"", ":type :invoke, :f :write, :value 1");
     text += &event(":nemesis", ":type :info, :f :start, :value :majority");
@@ -374,17 +373,23 @@ fn any_process_other_than_nemesis_is_a_client() {
     assert_eq!(clients, ["client alice", "client :bob", "client -1"]);
     // The second nemesis event only completes the first.
     assert_eq!(columns.nemesis_events.len(), 1);
-    assert_eq!(columns.nemesis_events[0].name, "start :majority");
+    assert_eq!(columns.nemesis_events[0].to_string(), "start :majority");
     assert_eq!(
         verdict(&columns),
         Some(false),
         "bob read a value that was never written"
     );
 
-    // Client names and nemesis events survive a round trip.
     assert_eq!(parse(&write_json(&columns)).interned.clients, columns.interned.clients);
-    let reparsed = parse(&write_jepsen(&columns));
-    assert_eq!(reparsed.interned.clients, columns.interned.clients);
+
+    // Jepsen would skip a process that is not an integer.
+    let exported = write_jepsen(&columns);
+    assert!(
+        exported.contains(r#":process 0, :time 0, :index 0, :client "alice"}"#),
+        "{exported}"
+    );
+    let reparsed = parse(&exported);
+    assert_eq!(reparsed.clients, [0, 1, 2]);
     assert_eq!(reparsed.nemesis_events.len(), 1);
 }
 
