@@ -8,3 +8,4 @@ mod interface;
 mod lifecycle;
 mod load;
 mod members;
+mod released;
