@@ -1,11 +1,27 @@
 //! Passes a text to each command that writes it out again. To cover a new output, add it here.
 
 use crate::parsers::{self, Parsed};
-use crate::test_dir::{CommandOutput, SMALL, TestDir};
+use crate::test_dir::{CommandOutput, TestDir};
 use rayon::prelude::*;
 use serde_json::{Value, json};
 
-/// A node program that fails at its second event, with the file `message` as its last words. Its runs are short.
+/// A scenario without a title, whose runs are short.
+const SCENARIO: &str = r#"
+version = 1
+name = "short"
+sites = [{ name = "east", nodes = 1, clients = 1 }]
+workload = { operations = 2, keys = 1, start_ms = 10 }
+
+[timing]
+duration_ms = 1000
+heartbeat_ms = 10
+election_min_ms = 30
+election_max_ms = 60
+attempt_timeout_ms = 300
+operation_timeout_ms = 300
+"#;
+
+/// A node program that fails at its second event, with the file `message` as its last words.
 const FAILING_NODE: &str = r#"read -r event; echo '{"done":true}'; read -r event; cat message >&2; exit 1"#;
 
 /// What a command has written to a file or a stream.
@@ -72,7 +88,7 @@ impl FailingRun {
         let system = format!("nodes:sh node.sh {}", shlex::try_quote(&argument).unwrap());
 
         let title = to_title(text);
-        let mut scenario: toml::Table = toml::from_str(SMALL).unwrap();
+        let mut scenario: toml::Table = toml::from_str(SCENARIO).unwrap();
         scenario.insert("title".into(), title.as_str().into());
         scenario.insert("description".into(), format!("One paragraph: {title}").into());
         let path = format!("./{}", to_file_name(text, "toml"));

@@ -6,6 +6,7 @@ use schism_checks::history::columnar::{CompletionType, MAX_TIME};
 use schism_checks::linearizability::sequential_model::Invocation;
 use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The client and the times of one operation.
 pub(super) struct OperationSpan {
@@ -108,8 +109,8 @@ impl<'a> OperationTimeline<'a> {
 /// Assigns IDs to values in order of first appearance, starting at 0.
 #[derive(Default)]
 pub(super) struct ValueInterner {
-    numbers: BTreeMap<String, u32>,
-    pub names: Vec<String>,
+    numbers: BTreeMap<Rc<str>, u32>,
+    pub names: Vec<Rc<str>>,
 }
 
 impl ValueInterner {
@@ -125,11 +126,12 @@ impl ValueInterner {
 
     /// Returns the ID of the value with the given name.
     pub(crate) fn intern(&mut self, name: String) -> u32 {
-        if let Some(number) = self.numbers.get(&name) {
+        if let Some(number) = self.numbers.get(name.as_str()) {
             return *number;
         }
 
         let number = self.names.len() as u32;
+        let name: Rc<str> = name.into();
         self.names.push(name.clone());
         self.numbers.insert(name, number);
         number
@@ -137,7 +139,7 @@ impl ValueInterner {
 
     /// Returns a new ID with the same name as `number`, for another occurrence of that value.
     pub(crate) fn add_occurrence(&mut self, number: u32) -> u32 {
-        self.names.push(self.name(number).to_owned());
+        self.names.push(self.names[number as usize].clone());
         self.names.len() as u32 - 1
     }
 

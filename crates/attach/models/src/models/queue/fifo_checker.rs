@@ -522,7 +522,9 @@ impl QueueHistory<'_> {
         let client = |at: usize| self.timeline.describe(at);
         let last = dequeues[dequeues.len() - 1].at;
         let mut operations = enqueues.to_vec();
-        operations.extend(dequeues.iter().map(|dequeue| dequeue.at));
+        // A drain is cited once, however often it returned the value.
+        let by_operation = dequeues.chunk_by(|left, right| left.at == right.at);
+        operations.extend(by_operation.map(|same_operation| same_operation[0].at));
 
         let message = match (enqueues.len(), self.ops.failed.get(&value)) {
             (0, Some(failed)) => {

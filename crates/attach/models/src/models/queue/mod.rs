@@ -132,6 +132,7 @@ fn parse_events(events: &KeyEvents) -> Result<QueueOps, FormatError> {
 
 /// Records a drain as one dequeue for each of its `values`, and one more that finds the queue empty.
 fn push_drain(ops: &mut QueueOps, at: usize, values: &[Edn]) {
+    ops.dequeues.reserve(values.len());
     for (ordinal, value) in (0..).zip(values) {
         let value = ops.values.intern_edn(value);
         ops.dequeues.push((Dequeue { at, ordinal }, value));
