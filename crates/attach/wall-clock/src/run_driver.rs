@@ -12,7 +12,7 @@ use schism_run::clients::ClusterSimulation;
 use schism_run::progress::Activity;
 use schism_sim::host::Host;
 use schism_sim::host::sim_state::SimState;
-use schism_sim::sim::{SimWorkload, SimulationSpec};
+use schism_sim::sim::{SimWorkload, SimulationSpec, TransitionQueue};
 use schism_system_file::operator::{Operator, SetupPhase};
 use schism_system_file::role_monitor::RoleMonitor;
 use schism_trace::{EventKind, HostId, MAX_EVENTS};
@@ -170,14 +170,14 @@ impl RunDriver<'_> {
         clients: &ClusterSimulation,
         tasks: &[tokio::task::JoinHandle<()>],
     ) -> Result<(), RealRunError> {
-        let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
+        let mut transitions = TransitionQueue::new(&self.spec);
         let quiet_start = self.spec.quiet_period_start();
 
         loop {
             let limit = quiet_start + clients.drain_timeout();
             let now = self.sim_state.recorder().scenario_time();
             clients.begin_instant(now, &self.sim_state);
-            while let Some(transition) = transitions.next_if(|transition| transition.time <= now) {
+            while let Some(transition) = transitions.pop_due(now, &self.sim_state) {
                 self.apply_transition(&transition);
             }
             self.poll_nodes(Phase::Scenario)?;
@@ -198,9 +198,7 @@ impl RunDriver<'_> {
                 return Err(RealRunError::TooManyEvents);
             }
 
-            let until_transition = transitions
-                .peek()
-                .map_or(STEP_INTERVAL, |transition| transition.time - now);
+            let until_transition = transitions.next_time().map_or(STEP_INTERVAL, |time| time - now);
             tokio::time::sleep(until_transition.min(STEP_INTERVAL)).await;
         }
     }

@@ -81,7 +81,11 @@ fn check_output(
     store: &NamedStore,
     options: &RunOptions,
 ) -> Result<RealRun, RunError> {
-    let plan = plan_run(&store.spec, run_spec);
+    let mut plan = plan_run(&store.spec, run_spec);
+    // A fault on a role may have waited for a holder.
+    plan.spec.schedule =
+        serde_json::from_str(&output.schedule).map_err(|error| RealRunError::Harness(error.to_string()))?;
+
     let topology = &plan.spec.topology;
     let mut trace = Trace {
         names: topology.host_names.clone(),

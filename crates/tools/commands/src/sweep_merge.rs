@@ -14,6 +14,7 @@ use crate::sweep_results::merge::LogMerger;
 use clap::{Args, Subcommand};
 use schism_report::atomic_file::write_atomic;
 use schism_report::json_lines;
+use schism_scenario::text_input::utf8_stream;
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -143,7 +144,9 @@ fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     let name = path.display();
     let invalid = |error: &dyn std::fmt::Display| CliError::input(format!("{name}: {error}"));
     let file = File::open(path).map_err(|error| invalid(&error))?;
-    merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
+    merge
+        .read(BufReader::new(utf8_stream(file)))
+        .map_err(|error| invalid(&error))?;
 
     // Reset both records of damage, so that they describe one file at a time.
     let is_truncated = std::mem::take(&mut merge.log.is_truncated);
