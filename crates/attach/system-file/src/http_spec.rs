@@ -57,14 +57,22 @@ pub(crate) struct RequestTemplate {
 }
 
 /// A set of responses.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(
-    untagged,
-    expecting = r#"expected a status code, or a table such as { field = "/error" }"#
-)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ResponseCondition {
     Status(u16),
     Body(BodyCondition),
+}
+
+impl<'de> Deserialize<'de> for ResponseCondition {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<ResponseCondition, D::Error> {
+        let expected = r#"a status code, or a table such as { field = "/error" }"#;
+        schism_scenario::number_or_table(
+            deserializer,
+            expected,
+            ResponseCondition::Status,
+            ResponseCondition::Body,
+        )
+    }
 }
 
 /// The responses that meet all given conditions.

@@ -54,6 +54,7 @@ impl WorkloadConfig {
             reads_at_leaders: self.reads_at_leaders,
             sale: self.sale,
             balanced: self.script.is_empty() && !self.clients.sticky,
+            scripted: !self.script.is_empty(),
         }
     }
 }
@@ -74,6 +75,9 @@ pub struct WorkloadSettings {
     /// operations or sets [`ClientBehaviour::sticky`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub balanced: bool,
+    /// Whether the scenario lists its operations, so that none may be replaced with another kind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scripted: bool,
 }
 
 /// The ways in which generated clients can behave.

@@ -34,6 +34,7 @@ impl Parser<'_, '_> {
         };
 
         self.check_stateless_nodes(&hosts, fields)?;
+        self.check_listed_sizes(&hosts, fields)?;
         self.check_hostnames(&hosts, fields)?;
         Ok(hosts)
     }
@@ -85,6 +86,25 @@ impl Parser<'_, '_> {
         if fields.assumptions.nodes.iter().all(|size| *size < min_nodes) {
             let problem = format!("a cluster with these nodes and a member has at least {min_nodes} nodes");
             return error(problem, "list fewer nodes, or permit that size in `assumptions.nodes`");
+        }
+        Ok(())
+    }
+
+    /// Rejects a size in `assumptions.nodes` that other fields rule out, because no run would test it.
+    fn check_listed_sizes(&self, hosts: &HostSettings, fields: &Fields) -> Checked {
+        let Some(table) = field(self.root, "assumptions").filter(|table| field(table, "nodes").is_some()) else {
+            return Ok(());
+        };
+
+        for size in &fields.assumptions.nodes {
+            let problem = if fields.single_node && *size != 1 {
+                format!("a single server cannot have {size} nodes")
+            } else if !hosts.stateless_nodes.is_empty() && *size < hosts.min_nodes() {
+                format!("a cluster of {size} has no room for the stateless nodes and a member")
+            } else {
+                continue;
+            };
+            return self.error_at(table, "nodes", problem, "remove that size");
         }
         Ok(())
     }

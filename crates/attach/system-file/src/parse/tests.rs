@@ -250,7 +250,7 @@ fn errors_in_the_http_protocol_have_a_line_and_a_remedy() {
     inserting_before("refused", "unknown = [503]").fails_at(14, "503 is listed twice");
 
     replacing("[503]", "[5030]").fails_at(14, "allowed: 200 to 599");
-    replacing("[503]", "[{ feld = '/error' }]").fails_at(14, r#"a table such as { field = "/error" }"#);
+    replacing("[503]", "[{ feld = '/error' }]").fails_at(14, "unknown field `feld`");
     replacing("[503]", "[{ field = 'error' }]").fails_at(14, "is not a JSON pointer");
     replacing("[503]", "[{ status = 200 }]").fails_at(14, "needs `field`, `equals` or `contains`");
 }
@@ -371,6 +371,8 @@ fn invalid_hosts_are_located() {
         ("stateless_nodes = [4, 4]", "listed twice"),
         ("stateless_nodes = [1]\nsingle_node = true", "single server"),
         ("stateless_nodes = [1, 2]\nassumptions.nodes = [2]", "at least 3"),
+        ("assumptions.nodes = [2, 3]\nstateless_nodes = [1, 2]", "a cluster of 2"),
+        ("assumptions.nodes = [1, 3]\nsingle_node = true", "cannot have 3 nodes"),
         ("serving_nodes = 'stateless'", "no stateless nodes"),
         ("hostnames = 'db'", "two nodes"),
         ("hostnames = ['db', 'DB']", "two nodes"),
