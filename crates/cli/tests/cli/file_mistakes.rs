@@ -296,6 +296,7 @@ fn number_in_another_unit_is_explained() {
         ("timing.duration_ms = 1.5", "`duration_ms` is in milliseconds"),
         ("timing.duration_ms = 30,000", "`duration_ms` is in milliseconds"),
         ("timing.duration_ms = 0", "`duration_ms` is in milliseconds"),
+        ("messages.loss = 33", "did you mean `loss_ppm`, in parts per million?"),
         ("timing.duration = 5", "did you mean `duration_ms`, in milliseconds?"),
         ("timing.duration_s = 5", "did you mean `duration_ms`, in milliseconds?"),
         ("nemesis.torn = 0.5", "did you mean `torn_percent`, in percent?"),
@@ -305,6 +306,19 @@ fn number_in_another_unit_is_explained() {
         ),
     ] {
         assert_contains(&parse_scenario(fields).unwrap_err(), expected);
+    }
+}
+
+#[test]
+fn error_about_an_option_names_its_unit() {
+    let dir = TestDir::new();
+    for (arguments, unit) in [
+        ("sweep brief.toml --seed-timeout 5s", "<SECONDS>"),
+        ("sweep brief.toml --memory 4GB", "<MIB>"),
+        ("sweep brief.toml --time-limit 5", "time unit needed"),
+        ("lesson retry-storm --set stall_s=5s", "`stall_s` is in seconds"),
+    ] {
+        assert_contains(&collapse_whitespace(&dir.run(arguments).err), unit);
     }
 }
 
@@ -328,6 +342,18 @@ fn request_that_an_enumeration_would_drop_is_an_error() {
         let error = parse_scenario(&format!("{fields}\nenumerate = 'nodes=3'")).unwrap_err();
         assert!(names_line(&error, 5), "{error}");
         assert_contains(&error, "has no effect with `enumerate`");
+    }
+}
+
+#[test]
+fn request_that_a_swarm_would_drop_is_an_error() {
+    for (fields, swarm) in [
+        ("workload.clients.pinned = 1", "{ adaptive = true }"),
+        ("snapshot_entries = 5", "{ snapshot_entries = [7, 9] }"),
+    ] {
+        parse_scenario(&format!("{fields}\nswarm = {{}}")).unwrap();
+        let error = parse_scenario(&format!("{fields}\nswarm = {swarm}")).unwrap_err();
+        assert_contains(&error, "has no effect with");
     }
 }
 

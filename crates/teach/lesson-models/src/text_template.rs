@@ -22,6 +22,9 @@ pub const UNAVAILABLE: &str = "(not available)";
 /// Enough decimal places for any parameter, and few enough to hide floating-point errors.
 const DEFAULT_DECIMALS: u8 = 6;
 
+/// The maximum length of an expression. minijinja compiles one recursively, so a long one would overflow the stack.
+const MAX_EXPRESSION_BYTES: usize = 500;
+
 const SYNTAX_HELP: &str = "write `{name}`, `{2 * name:.1}`, `{name:server/servers}` or `{if name > 1}...{end}`";
 
 /// An invalid tag in a text.
@@ -142,8 +145,41 @@ impl TextValues {
         f64::try_from(value).map_err(|_| syntax_error(format!("`{source}` is not a number")))
     }
 
+    /// Returns whether an operand of `*` may be a text or a list. minijinja repeats those, so that a few bytes of a file
+    /// could fill the memory.
+    fn may_repeat_text(&self, source: &str) -> bool {
+        let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
+        let is_text = |name: &str| self.0.get(name).is_some_and(|value| value.as_str().is_some());
+        let has_only_numbers =
+            !source.contains(['\'', '"', '[', '{', ',', '~']) && !source.split(is_separator).any(is_text);
+        if has_only_numbers {
+            return false;
+        }
+
+        // A quote or a bracket beside the operator leaves an empty word.
+        let is_number = |word: Option<&str>| word.is_some_and(|word| !word.is_empty() && !is_text(word));
+        let source = source.replace("**", "*");
+        source.match_indices('*').any(|(offset, _)| {
+            let left = source[..offset].trim_end().rsplit(is_separator).next();
+            let right = source[offset + 1..].trim_start().split(is_separator).next();
+            !is_number(left) || !is_number(right)
+        })
+    }
+
     /// Evaluates an expression. Returns `None` if it uses an unavailable value.
     fn evaluate(&self, source: &str) -> Result<Option<Value>, ValidationError> {
+        if source.len() > MAX_EXPRESSION_BYTES {
+            let problem = format!("the expression is longer than {MAX_EXPRESSION_BYTES} bytes");
+            return Err(ValidationError::new(problem, "name its parts in `[derived]`"));
+        }
+        if self.may_repeat_text(source) {
+            let help = "multiply only numbers; to use a product in parentheses beside a text, name it in `[derived]`";
+            return Err(ValidationError::new(
+                format!("`{source}` may repeat a text or a list"),
+                help,
+            ));
+        }
+
         let invalid = |error: minijinja::Error| syntax_error(format!("cannot evaluate `{source}`: {}", error.kind()));
         let environment = Environment::empty();
         let expression = environment.compile_expression(source).map_err(invalid)?;
@@ -286,6 +322,7 @@ mod tests {
             ("{rate}/s in the {side}", "70/s in the east"),
             ("{1000/rate:.1}, {0.1 * tries}, {rate ** 4}", "14.3, 0.3, 24,010,000"),
             ("{tries:try/tries}, {tries - 2:try/tries}", "3 tries, 1 try"),
+            ("{if side == 'east' and 2 * tries > 0}a{end}", "a"),
             ("{if side == 'east'}a{if tries > 3}b{else}c{end}{else}d{end}e", "ace"),
             ("{if tries > 3}{rate / (tries - 3)}{end}", ""),
             ("{if lost > 0}some{else}none{end}", ""),
@@ -307,6 +344,11 @@ mod tests {
             ("{if rate < 0}{triez}{end}", "did you mean `tries`?"),
             ("{rate:.x}", "unknown format"),
             ("{rate +}", "cannot evaluate"),
+            ("{if 'a' * 9}{end}", "may repeat"),
+            ("{if 9 * side}{end}", "may repeat"),
+            ("{if (side or 1) * 9}{end}", "may repeat"),
+            ("{if 2 in [1] * 9}{end}", "may repeat"),
+            (format!("{{{}1}}", "1+".repeat(300)).as_str(), "longer than"),
             ("{side:.1}", "not a number"),
             ("{rate", "no matching `}`"),
             ("{if rate > 0}", "no matching `{end}`"),

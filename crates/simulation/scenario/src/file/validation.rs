@@ -3,8 +3,8 @@
 use crate::name_suggestions::allowed_names_help;
 use crate::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use crate::{
-    AvailabilityBound, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig,
-    SystemExpectation, TimingConfig, size_limits,
+    AvailabilityBound, ClientBehaviour, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp,
+    SiteConfig, SwarmConfig, SystemExpectation, TimingConfig, size_limits,
 };
 use schism_faults::nemesis::Nemesis;
 use schism_faults::schedule::{Fault, Target};
@@ -163,7 +163,8 @@ pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> Vali
         ),
         RunInput::Scenario(scenario) => {
             validate_scenario(scenario)?;
-            validate_enumeration(scenario)
+            validate_enumeration(scenario)?;
+            validate_sampled_fields(scenario)
         }
         RunInput::Recording(recording) => {
             validate_system_name(path!["explicit", "system"], &recording.system, systems)?;
@@ -228,6 +229,31 @@ fn validate_enumeration(scenario: &Scenario) -> ValidationResult {
     let field = path.last().expect("a path has a segment");
     let problem = format!("`{field}` has no effect with `enumerate`, which chooses the sites, faults and operations");
     invalid(path, problem, "remove one of them")
+}
+
+/// Rejects what a file asks to be tested, but its own swarm would replace.
+fn validate_sampled_fields(scenario: &Scenario) -> ValidationResult {
+    let Some(swarm) = &scenario.swarm else { return Ok(()) };
+
+    for (index, site) in scenario.settings.sites.iter().enumerate() {
+        if site.witness || site.standby {
+            let field = if site.witness { "witness" } else { "standby" };
+            let problem = format!("`{field}` has no effect with `swarm`, which chooses the sites");
+            return invalid(path!["sites", index, field], problem, "remove one of them");
+        }
+    }
+
+    let has_own_range = swarm.snapshot_entries != SwarmConfig::default().snapshot_entries;
+    if has_own_range && scenario.settings.snapshot_entries.is_some() {
+        let problem = "this range has no effect with a fixed `snapshot_entries`";
+        return invalid(path!["swarm", "snapshot_entries"], problem, "remove one of them");
+    }
+
+    if swarm.adaptive && scenario.workload.clients != ClientBehaviour::default() {
+        let problem = "`clients` has no effect with `swarm.adaptive`, which chooses their behaviour";
+        return invalid(path!["workload", "clients"], problem, "remove one of them");
+    }
+    Ok(())
 }
 
 fn validate_swarm(swarm: &SwarmConfig) -> ValidationResult {

@@ -387,7 +387,7 @@ impl AdaptiveSampler<'_> {
         let remaining_ms = self.scenario.settings.timing.duration_ms - self.outage_end_ms;
         let base = self.scenario.nemesis.take().unwrap_or_default();
         let all_kinds = Nemesis {
-            kinds: self.weighted_fault_kinds(),
+            kinds: self.weighted_fault_kinds(&base.kinds),
             start_ms: self.outage_end_ms + base.start_ms.min(remaining_ms / 8),
             until_ms: self.scenario.settings.timing.duration_ms - self.failover_ms / 4,
             faults: 1,
@@ -415,11 +415,13 @@ impl AdaptiveSampler<'_> {
     }
 
     /// Returns the kinds of fault that are worth generating for the system. Those that matter most appear twice.
-    fn weighted_fault_kinds(&self) -> Vec<FaultKindId> {
+    /// A kind that the scenario has `named` is always worth it.
+    fn weighted_fault_kinds(&self, named: &[FaultKindId]) -> Vec<FaultKindId> {
         let mut kinds = Nemesis::possible_kinds(&self.scenario.settings.topology());
         kinds.retain(|kind| match kind {
             // The configuration sets the clocks. More faults would add up to more than the system assumes.
             FaultKindId::Clock => false,
+            _ if named.contains(kind) => true,
             FaultKindId::SlowDisk | FaultKindId::DiskErrors | FaultKindId::FullDisk => self.profile.syncs,
             FaultKindId::Membership => self.profile.records_log,
             // Only a system's own command shows that it supports this, and a pattern runs that.

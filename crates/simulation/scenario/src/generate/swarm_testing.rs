@@ -131,7 +131,8 @@ impl SwarmConfig {
         let window_ms = nemesis.until_ms - nemesis.start_ms;
         let thresholds = scenario.settings.timing_thresholds_ms();
         let [min_ms, max_ms] = sample_duration_range(&thresholds, self.max_fault_ms.min(window_ms), sampler);
-        let ranges = self.sample_ranges(&thresholds, window_ms, sampler);
+        let mut ranges = self.sample_ranges(&thresholds, window_ms, sampler);
+        self.keep_written_ranges(&mut ranges, &nemesis.ranges);
 
         let max_faults = u64::from(nemesis.faults);
         Nemesis {
@@ -142,6 +143,32 @@ impl SwarmConfig {
             ranges,
             triggered_percent: if sampler.one_in(2) { self.triggered_percent } else { 0 },
             ..nemesis.clone()
+        }
+    }
+
+    /// Replaces each of the sampled `ranges` for which the scenario has a range of its own.
+    fn keep_written_ranges(&self, ranges: &mut NemesisRanges, written: &NemesisRanges) {
+        let defaults = NemesisRanges::default();
+        macro_rules! keep {
+            ($($field:ident),*) => {
+                $(if written.$field != defaults.$field {
+                    ranges.$field = written.$field;
+                })*
+            };
+        }
+
+        keep!(
+            drift_ppm,
+            offset_ms,
+            latency_ms,
+            flap_ms,
+            slow_disk_ms,
+            trigger_delay_ms
+        );
+        keep!(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms);
+        // These are the durations of faults, which must fit into a run that is scaled to the system.
+        if !self.adaptive {
+            keep!(pause_ms, restart_ms);
         }
     }
 
@@ -246,7 +273,8 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     let [min_keys, max_keys] = swarm.keys;
     let hot_keys = sampler.uniform_between(min_keys.into(), max_keys.into()) as u32;
     sampled.workload.keys = hot_keys + sampled.workload.clients.cold_keys;
-    sampled.settings.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
+    let snapshot_entries = sampler.log_uniform_in(swarm.snapshot_entries);
+    sampled.settings.snapshot_entries.get_or_insert(snapshot_entries);
 
     // The file may refer to clients, keys and sites that this seed does not have.
     sampled.settings.names.clients.truncate(clients.into());
@@ -444,6 +472,23 @@ mod tests {
             assert!(ranges.reorder_ms[1] <= 40);
             assert!(max_ms <= 700);
             assert!(ranges.pause_ms.unwrap()[1] <= 700);
+        }
+    }
+
+    #[test]
+    fn written_ranges_and_snapshot_interval_are_kept() {
+        let mut swarm = swarm_scenario();
+        swarm.settings.snapshot_entries = Some(7);
+        let written = &mut swarm.nemesis.as_mut().unwrap().ranges;
+        written.drift_ppm = 50;
+        written.restart_ms = Some([20, 30]);
+
+        for seed in 0..20 {
+            let sampled = sample(&swarm, seed);
+            assert_eq!(sampled.settings.snapshot_entries, Some(7));
+            let ranges = sampled.nemesis.unwrap().ranges;
+            assert_eq!(ranges.drift_ppm, 50);
+            assert_eq!(ranges.restart_ms, Some([20, 30]));
         }
     }
 
