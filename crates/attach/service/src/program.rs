@@ -133,6 +133,8 @@ pub struct ExpandedProgram {
     pub first_start_args: Vec<String>,
     /// The delay between the start of the node and the start of this program.
     pub delay: Duration,
+    /// The exit codes with which the program intends to end.
+    pub expected_exits: Vec<u8>,
     /// The environment variables.
     pub env: BTreeMap<String, String>,
     /// The contents of the files to create in the data directory before the first start, by name.
@@ -467,6 +469,7 @@ impl Program {
             command,
             first_start_args,
             delay: Duration::from_millis(self.after_ms),
+            expected_exits: self.expected_exits.clone(),
             env: expand_values(&self.env, &placeholders)?,
             files: expand_values(&self.files, &placeholders)?,
             data_dir: self.definitions.data_dir.clone(),

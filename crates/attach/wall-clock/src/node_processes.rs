@@ -11,7 +11,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The time after an expected exit at which a node starts again, as in the simulator.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The failure of one of a node's processes.
 #[derive(Debug, thiserror::Error)]
@@ -77,24 +80,28 @@ impl NodeProcesses {
 
     /// Schedules all processes to start. [`Self::poll`] starts each one when it is due.
     pub(crate) fn start(&mut self) {
-        let now = Instant::now();
+        self.start_at(Instant::now());
+    }
+
+    fn start_at(&mut self, time: Instant) {
         self.waiting = self
             .specs
             .iter()
             .enumerate()
             .map(|(spec_index, spec)| WaitingProcess {
                 spec_index,
-                starts_at: now + spec.delay,
+                starts_at: time + spec.delay,
             })
             .collect();
     }
 
-    /// Starts the processes that are due and checks the running ones.
+    /// Starts the processes that are due and checks the running ones. Returns `true` if one has ended with an expected
+    /// exit code, which restarts the node.
     ///
     /// # Errors
-    /// Returns an error if a process cannot be started or has exited. In the latter case, the error includes the
+    /// Returns an error if a process cannot be started or has exited otherwise. In the latter case, the error includes the
     /// process's last output.
-    pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<(), NodeProcessError> {
+    pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<bool, NodeProcessError> {
         let now = Instant::now();
         let due: Vec<_> = self
             .waiting
@@ -105,16 +112,31 @@ impl NodeProcesses {
             self.running.push(RunningProcess { spec_index, child });
         }
 
+        let mut restarts = false;
         for process in &mut self.running {
-            if let Ok(Some(status)) = process.child.try_wait() {
+            let Ok(Some(status)) = process.child.try_wait() else {
+                continue;
+            };
+            let spec = &self.specs[process.spec_index];
+            let is_expected = spec
+                .expected_exits
+                .iter()
+                .any(|code| status.code() == Some(i32::from(*code)));
+            if !is_expected {
                 return Err(NodeProcessError::Exited {
-                    program: self.specs[process.spec_index].command[0].clone(),
+                    program: spec.command[0].clone(),
                     status,
                     output: read_lossy(&log_path(&self.data_dir, process.spec_index)),
                 });
             }
+            restarts = true;
         }
-        Ok(())
+
+        if restarts {
+            self.kill();
+            self.start_at(now + RESTART_DELAY);
+        }
+        Ok(restarts)
     }
 
     fn start_process(&mut self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {

@@ -219,7 +219,12 @@ impl RunDriver<'_> {
                     return Err(RealRunError::Node(format!("{host} could not {verb}: {reason}")));
                 }
                 Err(reason) => return Err(RealRunError::Node(format!("{host}: {reason}"))),
-                Ok(()) => {}
+                Ok(true) => {
+                    self.monitor.forget(host);
+                    self.sim_state.recorder().record(host, EventKind::Crash);
+                    self.sim_state.recorder().record(host, EventKind::Start);
+                }
+                Ok(false) => {}
             }
         }
         Ok(())

@@ -54,11 +54,29 @@ fn operation_that_the_store_turns_out_to_lack_prevents_a_pass() {
 
 #[test]
 fn store_may_lack_an_operation_that_is_declared_as_missing_or_not_used() {
-    assert_prints(&project(), RUN, exit::OK, "pass");
+    assert_prints(&project(), RUN, exit::OK, "not tested cas: the system does not have it");
 
     let dir = project_without_declaration();
     edit(&dir, "outage.toml", "delete = 1, cas = 1", "cas = 0");
     assert_prints(&dir, RUN, exit::OK, "pass");
+}
+
+#[test]
+fn listed_operation_is_never_replaced_in_a_pass() {
+    let dir = project();
+    let script = "script = [{ at_ms = 200, op = 'put k0=1' }, { at_ms = 2500, op = 'delete k0' }]";
+    edit(&dir, "outage.toml", "delete = 1, cas = 1", script);
+    assert_prints(&dir, RUN, exit::INCONCLUSIVE, "delete was not tested");
+}
+
+#[test]
+fn expectations_of_the_scenario_and_the_system_file_must_agree() {
+    let dir = project();
+    let own = "expect.outage = { safety = 'may_break', because = 'It is a cache.' }\nsingle_node";
+    edit(&dir, "system.toml", "single_node", own);
+    let other = "expect.'system.toml' = { because = 'It syncs.' }\nfaults";
+    edit(&dir, "outage.toml", "faults", other);
+    assert_prints(&dir, RUN, exit::BAD_INPUT, "expect different results");
 }
 
 #[test]
@@ -110,6 +128,10 @@ fn unusable_data_path_is_rejected_with_its_line() {
 fn store_runs_on_the_wall_clock() {
     let dir = project();
     edit(&dir, "outage.toml", "power_loss", "crash");
+    // The first process exits at once.
+    edit(&dir, "system.toml", "env =", "expected_exits = [3], env =");
+    let exit_once = "if not os.path.exists('log'):\n    open('log', 'w')\n    sys.exit(3)\nlog = ";
+    edit(&dir, "store.py", "log = ", exit_once);
     assert_prints(&dir, "real outage.toml --system system.toml", exit::OK, "pass");
 }
 

@@ -30,6 +30,10 @@ pub fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result
     // A kind of fault that one store excludes is excluded for all of them.
     let mut excluded = Vec::new();
     for store in stores {
+        if input.recording().is_none() {
+            let own = store.spec.expect.get(&input.settings().name);
+            schism_commands::ensure_same_expectation(input.settings(), &store.spec.name, own)?;
+        }
         store.spec.add_expectation(input.settings_mut());
         excluded.extend(&store.spec.assumptions.excluded_faults);
     }

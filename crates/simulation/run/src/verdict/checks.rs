@@ -475,7 +475,7 @@ impl CheckInput<'_> {
             server_messages: self.count_server_messages(),
             fault_kinds,
             untested_faults: untested_kinds(faults),
-            untested_features: self.clients.untested_features.clone(),
+            untested_features: self.untested_features(),
             coverage: self.listed_coverage(&counts.coverage),
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),

@@ -378,7 +378,7 @@ pub struct RunOutcome {
     /// The kinds of which the run should have had a fault but exercised none, each with the reason and the remedy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub untested_faults: BTreeMap<FaultKindId, String>,
-    /// The features that the system turned out to lack, each with the reason.
+    /// The operations and other features that the system lacks, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub untested_features: BTreeMap<String, String>,
     /// The hit count of each coverage point that is [listed](CoveragePoint::listing) for the run.

@@ -117,7 +117,9 @@ fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
     }
 
     if outcome.verdict == Verdict::Pass {
-        for line in &group_by_reason(&outcome.untested_faults) {
+        let features = group_by_reason(&outcome.untested_features);
+        let faults = group_by_reason(&outcome.untested_faults);
+        for line in features.iter().chain(&faults) {
             write_metric(text, "not tested", escape_control_chars(line));
         }
     }

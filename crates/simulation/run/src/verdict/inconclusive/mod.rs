@@ -8,6 +8,7 @@
 //! * `fault_classification`: gives each fault its status, using `inapplicable_faults`, `no_effect_faults` and
 //!   `unexercised_faults`.
 //! * `fault_policy`: the statuses that prevent a pass.
+//! * `replaced_operations`: operations that the system lacks.
 //! * `required_leader`: faults that assume another leader.
 
 pub(super) mod fault_classification;
@@ -16,6 +17,7 @@ pub(super) mod fault_status;
 mod inapplicable_faults;
 mod no_effect_faults;
 mod reason;
+mod replaced_operations;
 pub(super) mod required_leader;
 mod too_few_acks;
 mod unexercised_faults;
@@ -53,6 +55,13 @@ impl CheckInput<'_> {
     /// Returns the property against which the history is checked.
     pub(super) fn model_property(&self) -> CheckName {
         self.target.cluster.workload().property()
+    }
+
+    /// Returns the operations and other features that the system lacks, each with the reason.
+    pub(super) fn untested_features(&self) -> BTreeMap<String, String> {
+        let mut untested = replaced_operations::find(&self.spec.script, self.history);
+        untested.extend(self.clients.untested_features.clone());
+        untested
     }
 
     pub(super) fn fault_evidence(&self) -> FaultEvidence<'_> {
@@ -194,7 +203,13 @@ pub(super) fn find_reasons(
     reasons.extend(input.find_missing_responses());
     reasons.extend(fault_policy::unmet_requirements(faults, requirements));
 
-    for (feature, reason) in &input.clients.untested_features {
+    // A generated workload may do without an operation that the system has declared to lack. A listed one may not.
+    let required_features = if input.spec.workload.scripted {
+        input.untested_features()
+    } else {
+        input.clients.untested_features.clone()
+    };
+    for (feature, reason) in required_features {
         let message = format!("{feature} was not tested: {reason}");
         reasons.push(InconclusiveReason::new(UnmetRequirement::Feature, message));
     }
