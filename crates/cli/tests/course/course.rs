@@ -395,6 +395,11 @@ fn submit_invalid_class(class: &Path) {
     submit(class, "no-program", &[("nodes.toml", "node = \"no-such-program\"\n")]);
     submit(class, "no-step", &[("nodes.toml", "[steps]\nother = \"x\"\n")]);
     submit(class, "misspelt", &[("nodes.toml", "\nnoed = \"x\"\n")]);
+    submit(
+        class,
+        "misspelt-step",
+        &[("nodes.toml", "node = \"x\"\n[steps]\nehco = \"y\"\n")],
+    );
     submit(class, "huge", &[("nodes.toml", &"# \n".repeat(50_000))]);
     submit(class, "nothing", &[("readme.txt", "I had no time")]);
     std::fs::create_dir_all(class.join("folder/nodes.toml")).expect("cannot create the directory");
@@ -428,6 +433,7 @@ fn each_invalid_submission_is_reported_with_its_state() {
         ("no-program", "does_not_start", "program `no-such-program` not found"),
         ("no-step", "not_handed_in", "no program for the step `echo`"),
         ("misspelt", "unreadable", "line 2: unknown field `noed`"),
+        ("misspelt-step", "unreadable", "line 3: unknown step `ehco`"),
         ("huge", "too_large", "larger than 64 KiB"),
         ("nothing", "missing", "nodes.toml not found"),
         ("folder", "unreadable", "is not a regular file"),

@@ -22,7 +22,7 @@ fn rename_messages(submission: TempDir) -> TempDir {
 #[test]
 fn renamed_messages_hide_no_bug() {
     for (mutant, trial, message) in [
-        ("candidate_ignores_higher_term", "late-votes", "stayed in term"),
+        ("candidate_ignores_higher_term", "five-nodes", "stayed in term"),
         ("loser_stays_candidate", "five-nodes", "after a heartbeat"),
     ] {
         let submission = rename_messages(python_mutant("elections", mutant));

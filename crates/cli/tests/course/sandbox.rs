@@ -102,6 +102,18 @@ fn program_cannot_read_the_salt() {
     }
 }
 
+#[test]
+#[ignore = "needs util-linux and permission to create namespaces"]
+fn salt_file_is_not_copied_with_the_submission() {
+    let probe = "import os\nassert not os.path.exists('salt')\n";
+    let class = ClassFixture::new(&[("ada", &(probe.to_owned() + ECHO))]);
+    let file = class.dir.path().join("ada/salt");
+    fs::write(&file, salt(4)).unwrap();
+
+    let output = class.grade("ada", true, &["--salt-file", file.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+}
+
 /// A salt passed in the environment or on standard input is protected even without a sandbox.
 #[test]
 fn salt_is_not_in_any_environment_or_open_file() {

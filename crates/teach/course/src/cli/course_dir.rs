@@ -6,6 +6,7 @@ use schism_commands::{CliError, load_input};
 use schism_report::{command_name, shell_quote};
 use schism_scenario::Scenario;
 use schism_scenario::name_suggestions::allowed_names_help;
+use schism_scenario::size_limits::read_scenario_file;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -37,7 +38,7 @@ impl CourseDirArg {
     pub(crate) fn read_text(&self, name: impl AsRef<Path>) -> Result<String, CliError> {
         let path = self.path().join(name);
         let text = match self.course {
-            Some(_) => std::fs::read_to_string(&path),
+            Some(_) => read_scenario_file(&path),
             None => built_in::read(&path),
         };
         text.map_err(|error| {

@@ -7,7 +7,7 @@ use super::report_files::write_report;
 use super::student_submission::{Submission, find_single_submission};
 use crate::course::diagnosis::FailureReason;
 use crate::course::minimizer::{MinimizedFailure, Reduction, RunSize};
-use crate::course::{CourseStep, LoadedTrial, SeedSet};
+use crate::course::{Course, CourseStep, LoadedTrial, SeedSet};
 use clap::Args;
 use indicatif::ProgressBar;
 use schism_checks::format_seconds;
@@ -72,7 +72,7 @@ impl DebugArgs {
         let trial = loaded_trial.trial;
         let submission = find_single_submission(&self.dir)?;
 
-        let failure = self.minimize(&submission, step, loaded_trial, terminal)?;
+        let failure = self.minimize(&course, &submission, step, loaded_trial, terminal)?;
         let Some(MinimizedFailure { failed, reduction }) = failure else {
             terminal.print_report(&DebugReport::default());
             return Ok(CommandStatus::Expected);
@@ -106,13 +106,14 @@ impl DebugArgs {
     /// Starts a grader, and has it run and minimize the seed. Returns `None` if the seed passes.
     fn minimize(
         &self,
+        course: &Course,
         submission: &Submission,
         step: &CourseStep,
         loaded: &LoadedTrial,
         terminal: &Terminal,
     ) -> Result<Option<MinimizedFailure>, CliError> {
         let system = submission
-            .system_for(step)
+            .system_for(course, step)
             .map_err(|problem| CliError::input(format!("{}: {problem}", self.dir.display())))?;
         let mut secret_paths = vec![self.dir.as_path()];
         secret_paths.extend(self.course_dir.existing_path());

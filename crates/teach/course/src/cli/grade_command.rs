@@ -144,7 +144,10 @@ impl StudentGrading<'_> {
 
     /// Returns the student's program for `step`, after checking that it starts.
     fn find_working_program(&mut self, step: &CourseStep) -> Result<System, GraderError> {
-        let system = self.submission.system_for(step).map_err(GraderError::Submission)?;
+        let system = self
+            .submission
+            .system_for(self.course, step)
+            .map_err(GraderError::Submission)?;
         self.grader()?.check_starts(system)?;
         Ok(system)
     }

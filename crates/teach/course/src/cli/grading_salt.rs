@@ -2,6 +2,7 @@
 
 use schism_commands::CliError;
 use schism_node_protocol::SALT_VAR;
+use schism_scenario::text_input;
 use std::ffi::OsStr;
 use std::path::Path;
 
@@ -9,6 +10,8 @@ use std::path::Path;
 const STDIN_NAME: &str = "-";
 /// The maximum length of a salt, in bytes. It must fit in a pipe buffer.
 const MAX_SALT_BYTES: usize = 1024;
+/// The maximum size of the file whose first line is the salt, in bytes.
+const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// Returns the salt, if one was supplied. The salt is the first line of `file`, of standard input, or of the
 /// environment variable.
@@ -61,12 +64,12 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
 /// Reads the salt from `path`, which may name the standard input.
 fn read_salt_file(path: &Path) -> Result<String, CliError> {
     if path == Path::new(STDIN_NAME) {
-        let text = std::io::read_to_string(std::io::stdin())?;
+        let text = text_input::read(std::io::stdin(), MAX_FILE_BYTES)?;
         return parse_salt(&text, STDIN_NAME);
     }
 
     let to_error = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
-    let text = std::fs::read_to_string(path).map_err(to_error)?;
+    let text = text_input::read_file(path, MAX_FILE_BYTES).map_err(to_error)?;
     parse_salt(&text, &path.display().to_string())
 }
 

@@ -1,15 +1,18 @@
 //! Student submissions: directories with a `nodes.toml` that specifies how to start a node.
 
 use super::grade_state::{GradeState, GradingProblem};
-use crate::course::{CourseStep, TomlError};
+use crate::course::{Course, CourseStep, TomlError, built_in};
 use schism_commands::CliError;
 use schism_commands::recording_files::RECORDINGS_DIR;
 use schism_node_protocol::{NodeProtocol, program_system};
 use schism_run::System;
+use schism_scenario::name_suggestions::allowed_names_help;
+use schism_scenario::text_input;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use toml::Spanned;
 
 /// The name of the manifest file in a submission.
 pub(crate) const MANIFEST_FILE: &str = "nodes.toml";
@@ -24,7 +27,28 @@ struct SubmissionManifest {
     node: Option<String>,
     /// Command lines by step name.
     #[serde(default)]
-    steps: BTreeMap<String, String>,
+    steps: BTreeMap<Spanned<String>, String>,
+    /// The text of the file, for locating a mistake.
+    #[serde(skip)]
+    text: String,
+}
+
+impl SubmissionManifest {
+    /// Rejects a misspelt step, which would silently be graded with the default command.
+    fn check_step_names(&self, course: &Course) -> Result<(), GradingProblem> {
+        // A course may consist of some of the built-in steps, for example those that are due.
+        let built_in = built_in::course();
+        let is_known = |name: &str| course.steps.iter().chain(&built_in.steps).any(|step| step.name == name);
+        let Some(name) = self.steps.keys().find(|name| !is_known(name.get_ref())) else {
+            return Ok(());
+        };
+
+        let line = self.text[..name.span().start].matches('\n').count() + 1;
+        let name = name.get_ref();
+        let help = allowed_names_help(name, course.steps.iter().map(|step| step.name.as_str()).collect());
+        let message = format!("{MANIFEST_FILE}: line {line}: unknown step `{name}`; {help}");
+        Err(GradingProblem::new(GradeState::Unreadable, message))
+    }
 }
 
 /// A student's submission directory.
@@ -41,14 +65,15 @@ pub(crate) struct Submission {
 }
 
 impl Submission {
-    /// Returns the system whose nodes are the student's program for `step`.
-    pub(crate) fn system_for(&self, step: &CourseStep) -> Result<System, GradingProblem> {
+    /// Returns the system whose nodes are the student's program for `step` of `course`.
+    pub(crate) fn system_for(&self, course: &Course, step: &CourseStep) -> Result<System, GradingProblem> {
         let manifest = self.manifest.as_ref().map_err(Clone::clone)?;
         let name = &step.name;
-        let Some(command) = manifest.steps.get(name).or(manifest.node.as_ref()) else {
+        let Some(command) = manifest.steps.get(name.as_str()).or(manifest.node.as_ref()) else {
             let message = format!("{MANIFEST_FILE} names no program for the step `{name}`");
             return Err(GradingProblem::new(GradeState::NotHandedIn, message));
         };
+        manifest.check_step_names(course)?;
 
         program_system::from_command(command, step.service, NodeProtocol::Lockstep).map_err(|error| {
             GradingProblem::new(
@@ -184,19 +209,17 @@ fn read_manifest(path: &Path) -> Result<SubmissionManifest, GradingProblem> {
     check_manifest_type(path)?;
 
     let unreadable = |reason: String| GradingProblem::new(GradeState::Unreadable, format!("{MANIFEST_FILE}: {reason}"));
-    let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
-    let mut text = String::new();
-    let length = file
-        .take(MAX_MANIFEST_BYTES + 1)
-        .read_to_string(&mut text)
-        .map_err(|error| unreadable(error.to_string()))?;
-    if length as u64 > MAX_MANIFEST_BYTES {
+    let text = text_input::read_file(path, MAX_MANIFEST_BYTES).map_err(|error| {
+        if error.kind() != ErrorKind::FileTooLarge {
+            return unreadable(error.to_string());
+        }
         let message = format!(
             "{MANIFEST_FILE} is larger than {} KiB; it should contain only command lines",
             MAX_MANIFEST_BYTES >> 10
         );
-        return Err(GradingProblem::new(GradeState::TooLarge, message));
-    }
+        GradingProblem::new(GradeState::TooLarge, message)
+    })?;
 
-    toml::from_str(&text).map_err(|error| unreadable(TomlError::new(&text, &error).to_string()))
+    let manifest = toml::from_str(&text).map_err(|error| unreadable(TomlError::new(&text, &error).to_string()))?;
+    Ok(SubmissionManifest { text, ..manifest })
 }

@@ -1,5 +1,6 @@
 //! The files of the course that the executable contains.
 
+use super::Course;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -8,6 +9,12 @@ pub(crate) const DIR: &str = "examples/course";
 
 /// The text of each file, by its path in the repository.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/built_in_files.rs"));
+
+/// Returns the built-in course.
+pub(crate) fn course() -> Course {
+    let text = read(&Path::new(DIR).join("course.toml")).expect("the executable contains the course");
+    Course::parse(&text).expect("the built-in course is valid")
+}
 
 /// Returns the text of the file that has this path in the repository.
 ///

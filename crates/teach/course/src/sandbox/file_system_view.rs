@@ -68,7 +68,7 @@ pub(crate) struct FileSystemView<'a> {
     pub path_dirs: Vec<PathBuf>,
     /// The user's home directory, which is not treated as an installation prefix.
     pub home: Option<PathBuf>,
-    /// The paths to hide if they are inside an exposed directory.
+    /// The paths to hide if they are inside an exposed directory or the submission.
     pub hidden: &'a [PathBuf],
 }
 
@@ -96,7 +96,7 @@ impl FileSystemView<'_> {
 
         let submission_dir = staged_path(Path::new(SUBMISSION_DIR));
         match self.submission {
-            Some(dir) => copy_tree(dir, &submission_dir)?,
+            Some(dir) => copy_tree(&dir.canonicalize()?, &submission_dir, self.hidden)?,
             None => fs::create_dir(&submission_dir)?,
         }
 
@@ -137,7 +137,7 @@ impl FileSystemView<'_> {
         for entry in fs::read_dir("/etc")?.flatten() {
             let name = entry.file_name();
             if ETC_ENTRIES.iter().any(|known| *known == name) || name.to_string_lossy().starts_with("java") {
-                copy_tree(&entry.path(), &staged_path(&entry.path()))?;
+                copy_tree(&entry.path(), &staged_path(&entry.path()), self.hidden)?;
             }
         }
         Ok(())
@@ -261,9 +261,9 @@ fn bind_mount(path: &Path, target: &Path) -> io::Result<()> {
         .map_err(|error| with_context(&path_string(path), &error))
 }
 
-/// Copies a tree and makes it world-readable. Symbolic links are preserved, so they resolve inside the sandbox and
-/// never to another submission.
-fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+/// Copies a tree without its `hidden` entries, and makes it world-readable. Symbolic links are preserved, so they
+/// resolve inside the sandbox and never to another submission.
+fn copy_tree(from: &Path, to: &Path, hidden: &[PathBuf]) -> io::Result<()> {
     let to_error = |error: io::Error| match error.kind() {
         io::ErrorKind::StorageFull => io::Error::new(
             io::ErrorKind::FileTooLarge,
@@ -280,7 +280,9 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
         fs::create_dir(to).map_err(to_error)?;
         for entry in fs::read_dir(from).map_err(to_error)? {
             let entry = entry?;
-            copy_tree(&entry.path(), &to.join(entry.file_name()))?;
+            if !hidden.contains(&entry.path()) {
+                copy_tree(&entry.path(), &to.join(entry.file_name()), hidden)?;
+            }
         }
     } else if metadata.is_file() {
         fs::copy(from, to).map_err(to_error)?;

@@ -51,7 +51,7 @@ const CELL_UID_BASE: u32 = 1 << 30;
 const EXIT_CANNOT_START: u8 = 127;
 /// What a cell writes to its standard output once it is set up. The program starts only afterwards, so it can neither be
 /// blamed for a failure of the sandbox nor feign one.
-const READY: [u8; 1] = [b'\n'];
+const READY: [u8; 1] = *b"\n";
 
 /// Returns a command that runs `program` with `subcommand` as a sandboxed grader. The grader does not outlive this
 /// process.
