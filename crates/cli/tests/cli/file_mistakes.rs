@@ -22,7 +22,7 @@ use toml::de::{DeTable, DeValue};
 /// The tables whose entries have names that users choose, and all the same type.
 const NAMED_ENTRIES: [&str; 7] = ["claims", "commands", "expect", "languages", "lists", "runs", "variants"];
 /// The tables in which any key may have a string as its value.
-const STRING_MAPS: [&str; 7] = ["cause_hints", "env", "files", "headers", "lists", "machine", "steps"];
+const STRING_MAPS: [&str; 6] = ["cause_hints", "env", "files", "headers", "lists", "machine"];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Format {
@@ -227,7 +227,7 @@ fn unknown_key_in_any_table_is_an_error_with_its_line() {
         let file = Rewritten::new(format, &source);
         for table in file.tables.iter().filter(|table| tested.insert(table.kind.clone())) {
             // A table that takes any key rejects a value of the wrong type, so one type of value would not be enough.
-            let takes_strings = STRING_MAPS.contains(&table.key.as_str()) && table.kind != "Course1.steps";
+            let takes_strings = STRING_MAPS.contains(&table.key.as_str());
             let values: &[&str] = if takes_strings { &["1"] } else { &["1", "'text'"] };
 
             for value in values {
