@@ -16,7 +16,7 @@ use schism_checks::leader_tenures::tenures;
 use schism_checks::liveness_after_faults::{self, LivenessParams, LivenessReport, RecoveryScope};
 use schism_checks::majority_availability::{self, ConnectedMajority, ConnectedMajorityParams};
 use schism_checks::raft::reconfiguration::{self, ReconfigurationParams};
-use schism_checks::{Certificate, CheckName, Violation};
+use schism_checks::{Certificate, CheckName, Seconds, Violation};
 use schism_faults::kinds::FaultKind;
 use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{DropReason, EventKind, HostId, HostSet};
@@ -150,7 +150,9 @@ impl CheckInput<'_> {
         };
 
         let trace = &self.output.trace;
-        violations.extend(follower_catch_up::check(self.history, trace, &params));
+        if let Some(violation) = follower_catch_up::check(self.history, trace, &params) {
+            violations.push(self.with_message_faults(violation, params.last_fault_end));
+        }
 
         if !spec.schedule.all_faults_end() {
             return Err("a fault never ends");
@@ -399,12 +401,8 @@ impl CheckInput<'_> {
         {
             violations.push(violation);
         }
-        if let Some(mut violation) = report.violation {
-            if let Some(cause) = self.describe_message_faults(params.last_fault_end) {
-                let outage = violation.certificate.finding.clone();
-                violation.certificate.finding = ExplainedOutage { outage, cause }.into();
-            }
-            violations.push(violation);
+        if let Some(violation) = report.violation {
+            violations.push(self.with_message_faults(violation, params.last_fault_end));
         }
 
         let result = if is_live {
@@ -421,8 +419,9 @@ impl CheckInput<'_> {
         }
     }
 
-    /// Says how many messages were lost or delayed at random from `since` on, if any. A scenario's `[messages]` never end.
-    fn describe_message_faults(&self, since: ScenarioTime) -> Option<String> {
+    /// Adds to a failure to recover how many messages were lost or delayed at random from `since` on, if any. The faults in
+    /// a scenario's `[messages]` never end.
+    fn with_message_faults(&self, mut violation: Violation, since: ScenarioTime) -> Violation {
         let mut lost = 0;
         let mut delayed = 0;
         for event in self.output.trace.events.iter().filter(|event| event.time >= since) {
@@ -435,8 +434,16 @@ impl CheckInput<'_> {
                 _ => {}
             }
         }
-        (lost + delayed > 0)
-            .then(|| format!("message faults continued after the workload: {lost} lost, {delayed} delayed"))
+
+        if lost + delayed > 0 {
+            let outage = violation.certificate.finding.clone();
+            let cause = format!(
+                "message faults continued after {}: {lost} lost, {delayed} delayed",
+                Seconds(since)
+            );
+            violation.certificate.finding = ExplainedOutage { outage, cause }.into();
+        }
+        violation
     }
 
     /// Returns the number of clients that were served after the faults, or the reason why there is no such evidence.
@@ -519,7 +526,8 @@ impl CheckInput<'_> {
             problem: problem.clone(),
         };
         let deadline = params.last_fault_end + params.limit;
-        Some(node_violation(CheckName::Liveness, *node, deadline, finding))
+        let violation = node_violation(CheckName::Liveness, *node, deadline, finding);
+        Some(self.with_message_faults(violation, params.last_fault_end))
     }
 
     fn explain_unrequired_liveness(&self, loss: &DataLoss) -> &'static str {
