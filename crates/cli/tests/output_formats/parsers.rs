@@ -39,7 +39,8 @@ impl Document {
     }
 
     pub(crate) fn contains(&self, text: &str) -> bool {
-        let without_spaces = |text: &str| text.split_whitespace().collect::<String>();
+        // JUnit reports spell out tabs too.
+        let without_spaces = |text: &str| text.replace(r"\u0009", "").split_whitespace().collect::<String>();
         match &self.content {
             Content::Strings(strings) => strings.iter().any(|string| string.contains(text)),
             Content::Shown(shown) => without_spaces(shown).contains(&without_spaces(&escape_control_chars(text))),
