@@ -74,6 +74,12 @@ fn cached_read_is_no_lost_write_but_a_dropped_write_is() {
         diagnostics(&cached)
     );
 
+    assert_eq!(
+        status(&cached, CheckName::SplitBrain),
+        "held",
+        "forwarding shows that n1 leads"
+    );
+
     let dropped = run_store("drops-writes");
     assert_eq!(
         dropped.outcome.most_specific_failure(),
