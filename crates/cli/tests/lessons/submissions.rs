@@ -85,8 +85,9 @@ fn submission_saved_as_utf16_is_graded() {
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     std::fs::write(dir.path(file), utf16).unwrap();
 
-    let output = dir.run_expecting(exit::OK, "lesson grade class --csv");
+    let output = dir.run_expecting(exit::OK, "lesson grade class --csv --html class.html");
     assert_contains(&output.out, "ada,pool-exhaustion,2,2,");
+    assert_eq!(output.out.lines().count(), 2, "{}", output.out);
 }
 
 #[test]

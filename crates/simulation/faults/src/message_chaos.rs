@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The rates of message loss, reordering and duplication. Probabilities are in parts per million.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub struct MessageChaos {
     /// The probability that a message is lost, in parts per million.
     pub loss_ppm: u32,

@@ -167,6 +167,8 @@ impl GradeArgs {
         })?;
 
         self.print(&rows, terminal)?;
+        // As with JSON, a note must go to stderr, because it would become a row of the CSV.
+        terminal.json |= self.csv;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
             let page = self.render_html(&rows, &lessons);
