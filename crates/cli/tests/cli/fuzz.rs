@@ -53,6 +53,28 @@ fn sweep_that_ends_with_an_error_replaces_earlier_reports() {
 }
 
 #[test]
+fn named_kind_that_no_seed_has_tested_prevents_a_pass() {
+    let dir = TestDir::new();
+    let scenario = dir.read("small.toml");
+    let (cluster, _) = scenario.split_once("[[faults]]").unwrap();
+
+    // The Raft store uses no TCP connections that could be reset.
+    for (kinds, code) in [("'crash'", exit::OK), ("'crash', 'reset'", exit::INCONCLUSIVE)] {
+        let times = "start_ms = 500\nuntil_ms = 2000\nmin_ms = 100\nmax_ms = 200\nfailover_ms = 1500";
+        let nemesis = format!("[nemesis]\nfaults = 6\n{times}\nkinds = [{kinds}]\n");
+        dir.write("named.toml", &format!("{cluster}{nemesis}"));
+        dir.run_expecting(code, "sweep named.toml --seeds 2 --determinism-samples 0");
+    }
+}
+
+#[test]
+fn enumeration_passes_only_with_all_of_its_schedules() {
+    let sweep = "sweep small-cluster --enumerate phases=1,links=partitions --seeds 2 --determinism-samples 0";
+    let output = TestDir::new().run_expecting(exit::INCONCLUSIVE, sweep);
+    assert_mentions(&output.out, "3 seeds did not run");
+}
+
+#[test]
 fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");

@@ -12,15 +12,27 @@ use schism_faults::timeline::TransitionKind;
 use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tiny_sort::stable::sort_by_key;
+
+/// The time that a new holder of a role gets before a waiting fault starts. A power loss at the moment of an election,
+/// for example, would find no write to lose.
+const TIME_IN_ROLE: Duration = Duration::from_millis(500);
+
+/// A fault that has found one of its roles vacant.
+struct WaitingFault {
+    /// The fault as it was scheduled.
+    scheduled: Fault,
+    not_before: ScenarioTime,
+}
 
 /// The transitions that have not been applied yet.
 pub struct TransitionQueue {
     /// In reverse chronological order.
     transitions: Vec<FaultTransition>,
     workload_end: ScenarioTime,
-    /// The faults that wait for a holder, as they were scheduled. Only their starts are in the queue.
-    waiting: BTreeMap<u32, Fault>,
+    /// The faults that wait for a holder. Only their starts are in the queue.
+    waiting: BTreeMap<u32, WaitingFault>,
 }
 
 impl TransitionQueue {
@@ -51,12 +63,20 @@ impl TransitionQueue {
 
             let index = transition.fault;
             let fault = sim_state.with_active_faults(|active| active.schedule().faults[index as usize].clone());
-            if waits_for_roles(&fault) && fault.kind.roles().any(|role| sim_state.role_holder(role).is_none()) {
-                self.postpone(index, fault, now, sim_state);
+            let is_vacant = |role| sim_state.role_holder(role).is_none();
+            if waits_for_roles(&fault) && fault.kind.roles().any(is_vacant) {
+                let scheduled = self.waiting.remove(&index).map_or(fault, |waiting| waiting.scheduled);
+                let not_before = now + TIME_IN_ROLE;
+                self.postpone(index, WaitingFault { scheduled, not_before }, now, sim_state);
                 continue;
             }
 
-            if self.waiting.remove(&index).is_some() {
+            if let Some(waiting) = self.waiting.remove(&index) {
+                if now < waiting.not_before {
+                    self.postpone(index, waiting, now, sim_state);
+                    continue;
+                }
+
                 let mut later = FaultTimeline::fault_transitions(index, &fault, self.workload_end);
                 later.retain(|later| later.kind != TransitionKind::Start);
                 self.extend(later, sim_state);
@@ -65,20 +85,19 @@ impl TransitionQueue {
         }
     }
 
-    /// Moves the start of `fault` to the millisecond after `now`. If the workload has ended by then, it never starts.
-    fn postpone(&mut self, index: u32, fault: Fault, now: ScenarioTime, sim_state: &SimState) {
+    /// Moves the start of a fault to the millisecond after `now`. If the workload has ended by then, it never starts.
+    fn postpone(&mut self, index: u32, waiting: WaitingFault, now: ScenarioTime, sim_state: &SimState) {
         self.transitions.retain(|transition| transition.fault != index);
-        let scheduled = self.waiting.remove(&index).unwrap_or(fault);
 
         let at_ms = now.as_millis() + 1;
         let duration_ms = self.workload_end.as_millis();
         if at_ms >= duration_ms {
             // The fault stays in the schedule, so that it can start in a replay, or on the next system of a comparison.
-            sim_state.with_active_faults(|active| active.reschedule(index, scheduled));
+            sim_state.with_active_faults(|active| active.reschedule(index, waiting.scheduled));
             return;
         }
 
-        let postponed = starting_at(&scheduled, at_ms, duration_ms);
+        let postponed = starting_at(&waiting.scheduled, at_ms, duration_ms);
         let start = FaultTransition {
             time: postponed.start(),
             kind: TransitionKind::Start,
@@ -88,7 +107,7 @@ impl TransitionQueue {
         self.transitions.insert(position, start);
 
         sim_state.with_active_faults(|active| active.reschedule(index, postponed));
-        self.waiting.insert(index, scheduled);
+        self.waiting.insert(index, waiting);
     }
 
     /// Adds the transitions of faults whose times have just become known. The schedule must already have those times.

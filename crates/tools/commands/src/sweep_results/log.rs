@@ -7,6 +7,7 @@
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
 use schism_faults::enumeration::ScheduleBound;
+use schism_faults::kinds::FaultKindId;
 use schism_run::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
 use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
@@ -52,6 +53,9 @@ pub(crate) struct LogHeader {
     /// Whether each seed generates its own faults, so that the log may also hold replacements of its seeds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_generated: bool,
+    /// The kinds of fault that the user has named in the nemesis.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named_kinds: Vec<FaultKindId>,
     /// Whether random sequences were added to the scenario.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub random_sequences: bool,
@@ -462,6 +466,7 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
         known_failures: Vec::new(),
         profile: None,
         is_generated: false,
+        named_kinds: Vec::new(),
         random_sequences: false,
         enumerate: None,
         first_seed,

@@ -173,17 +173,22 @@ pub(crate) struct EnumerationProgress {
     pub covered: u64,
     #[serde(skip)]
     numbers: BTreeSet<u64>,
+    /// Whether every schedule must run. A shard or a single seed is only meant to be a part.
+    #[serde(skip)]
+    needs_all: bool,
 }
 
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
     pub(crate) fn new(header: &LogHeader, expect: ExpectedVerdict) -> SweepSummary {
         let header = header.clone();
+        let needs_all = header.shard_info.is_none() && header.seeds > 1;
         let enumeration = header.enumerate.map(|bound| EnumerationProgress {
             schedules: bound.count(),
             bound,
             covered: 0,
             numbers: BTreeSet::new(),
+            needs_all,
         });
         let mut tally = SeedTally::new(TallyRule {
             kind: SearchKind::of_scenario(header.is_generated),
@@ -194,6 +199,7 @@ impl SweepSummary {
             profile: header.profile,
         });
         tally.is_unbounded = header.is_unbounded;
+        tally.named_kinds = header.named_kinds;
 
         SweepSummary {
             scenario: header.scenario,
@@ -313,9 +319,19 @@ impl SweepSummary {
         }
     }
 
+    /// Returns the number of schedules that an enumeration should have started, but has not.
+    fn missing_schedules(&self) -> u64 {
+        let Some(progress) = self.enumeration.as_ref().filter(|progress| progress.needs_all) else {
+            return 0;
+        };
+        let aborted = self.tally.no_verdict + self.panics + self.hangs + self.worker_crashes;
+        progress.schedules.saturating_sub(progress.covered + aborted)
+    }
+
     /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that
     /// did not run.
     pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
+        let missing = missing.max(self.missing_schedules());
         self.tally.not_run = missing.saturating_add(self.tally.pending_seeds().len() as u64);
         self.differing.sort_unstable();
 

@@ -15,6 +15,9 @@ const SCHEDULES: u64 = 20;
 const NOT_A_FIX: &str = "the recorded violation did not recur, but no recorded file of the system has changed; to test \
     a fix elsewhere, such as in a library, run other seeds instead of the recording";
 
+const NO_SCHEDULE_PASSED: &str = "the recorded violation did not recur, but every other schedule was inconclusive; to \
+    test a fix, run other seeds instead of the recording";
+
 /// The results of the faults and operations of a recording under other seeds, which vary the order of threads, the
 /// timeouts and the network's jitter.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -67,9 +70,15 @@ pub fn investigate(
         }
     }
 
-    // No schedule fails, but that shows a fix only if the system has changed.
-    let doubt =
-        (!has_system_changed).then(|| InconclusiveReason::new(UnmetRequirement::Reproduction, NOT_A_FIX.into()));
+    // No schedule fails, but that shows a fix only if the system has changed, and some schedule has tested it.
+    let problem = if !has_system_changed {
+        Some(NOT_A_FIX)
+    } else if schedules.passed == 0 {
+        Some(NO_SCHEDULE_PASSED)
+    } else {
+        None
+    };
+    let doubt = problem.map(|problem| InconclusiveReason::new(UnmetRequirement::Reproduction, problem.into()));
     Ok(Some(Investigation { schedules, doubt }))
 }
 

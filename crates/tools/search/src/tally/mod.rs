@@ -6,8 +6,9 @@
 //!    this rule and the previous one, and a scenario can tolerate more.
 //! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
 //! 5. A seed without a verdict prevents a pass, but does not hide the violation of another seed.
-//! 6. What was asked for and not tested prevents a pass: a requested seed, a listed size of the cluster or, if only time
-//!    limits an adaptive search, its settings. [`SeedTally::describe_missing_evidence`] gives the reason to every report.
+//! 6. What was asked for and not tested prevents a pass: a requested seed, a named kind of fault, a listed size of the
+//!    cluster or, if only time limits an adaptive search, its settings.
+//!    [`SeedTally::describe_missing_evidence`] gives the reason to every report.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
 //! depends only on the set of results, so it is the same for any number of jobs, shards or interruptions.
@@ -20,10 +21,11 @@ mod untested;
 pub use assessment::Assessment;
 pub use inconclusive::{InconclusiveCause, REPLACEMENT_OFFSET, SearchKind};
 pub use seed_report::{SeedClass, SeedReport};
-pub use untested::{Untested, describe_uncovered, group_by_reason};
+pub use untested::{Untested, describe_uncovered, group_by_reason, named_kinds};
 
 use assessment::summarize_reasons;
 use schism_checks::{CheckName, Verdict};
+use schism_faults::kinds::FaultKindId;
 use schism_report::terminal_style::pluralize;
 use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome};
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
@@ -138,6 +140,9 @@ pub struct SeedTally {
     /// Whether the search has no last seed, so that the speed of the machine decides how much it tests.
     #[serde(skip)]
     pub is_unbounded: bool,
+    /// The kinds of fault that the user has asked the nemesis for. See [`named_kinds`].
+    #[serde(skip)]
+    pub named_kinds: Vec<FaultKindId>,
     /// The checks and faults that no seed has tested.
     pub untested: Untested,
     /// The promised property that no seed has exercised yet, if any.
@@ -387,6 +392,10 @@ impl SeedTally {
         }
         if self.rule.expects_violation {
             return None;
+        }
+
+        if let Some((kind, reason)) = self.untested.find_fault(&self.named_kinds) {
+            return Some(format!("no seed tested {kind}, which the nemesis names: {reason}"));
         }
 
         let profile = self.rule.adaptive_profile()?;

@@ -44,7 +44,7 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> LiteMap<usize, FaultStatus> 
 
     for (index, fault) in spec.schedule.faults.iter().enumerate() {
         if waits_for_roles(fault) && !started.contains_key(&index) {
-            let reason = format!("never started, because no node held the role from then on: {fault}");
+            let reason = format!("never started, because no node held the role in time: {fault}");
             statuses.insert(index, FaultStatus::Untested(Cause::VacantRole, reason));
         }
     }
