@@ -12,7 +12,7 @@ use std::fmt::Debug;
 use std::marker::PhantomData;
 
 /// A function that describes what serialization does to an entry of the application `A`, unless it preserves it.
-pub type EntryCheck<A> = fn(&EntryOf<<A as Application>::Config>) -> Result<(), String>;
+pub(crate) type EntryCheck<A> = fn(&EntryOf<<A as Application>::Config>) -> Result<(), String>;
 
 /// Finds out whether the entries of a known application implement serde's traits: if its bounds hold, an inherent method
 /// takes precedence over that of a trait.

@@ -20,7 +20,7 @@ use schism_search::shrink::{TRIAL_CAPTURE, to_trial};
 use schism_search::tally::{Assessment, SearchKind, SeedClass, SeedReport, SeedTally, TallyRule, describe_uncovered};
 use schism_search::test_options::{TestOptions, is_single_seed};
 use schism_search::{CaseSource, CompletedCase, Search, SearchControl};
-use schism_trace::rng::seed_range::{SEED_ENV_VAR, SeedRange};
+use schism_trace::rng::seed_range::{SEED_ENV_VAR, SEEDS_ENV_VAR, SeedRange};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -252,6 +252,13 @@ impl TestDriver {
 
         let results = self.run_seeds(&cases, seeds, rule);
         self.check_failures(&results, &generator, seeds)?;
+        if seeds.count() < schedule_count && !is_single_seed && !self.settings().allows_inconclusive() {
+            let summary = format!(
+                "only {} of the {schedule_count} enumerated schedules ran; unset {SEEDS_ENV_VAR}",
+                seeds.count()
+            );
+            return Err(TestFailure::Inconclusive { summary, example: None });
+        }
         self.check_evidence(&results)
     }
 
@@ -289,8 +296,12 @@ impl TestDriver {
     /// Runs the seeds until one fails.
     fn run_seeds(&self, cases: &SeedCases<'_>, seeds: SeedRange, rule: TallyRule) -> SeedResults {
         let name = self.settings().location.libtest_name();
+        let mut tally = SeedTally::new(rule);
+        if !is_single_seed() {
+            tally.named_kinds = schism_search::tally::named_kinds(&self.input);
+        }
         let mut results = SeedResults {
-            tally: SeedTally::new(rule),
+            tally,
             coverage: CoverageSummary::default(),
             problems: Vec::new(),
         };
@@ -531,9 +542,10 @@ impl TestDriver {
             }
         }
 
+        let origin = origin(file.to_owned());
         let decisive_doubt = doubts
             .iter()
-            .find(|doubt| self.is_required_of_replay(doubt.requirement));
+            .find(|doubt| self.is_required_of_replay(doubt.requirement, &origin));
         let Some(reason) = decisive_doubt else {
             return Ok(());
         };
@@ -559,12 +571,14 @@ impl TestDriver {
         }
     }
 
-    /// A replay only has to show that the recorded failure is gone. The seeds that follow provide the other evidence.
-    fn is_required_of_replay(&self, requirement: UnmetRequirement) -> bool {
+    /// A regression only has to show that the recorded failure is gone, because the seeds that follow provide the other
+    /// evidence. No seeds follow a replay that the user has requested.
+    fn is_required_of_replay(&self, requirement: UnmetRequirement, origin: &RunOrigin) -> bool {
         match requirement {
             UnmetRequirement::Reproduction => true,
-            UnmetRequirement::RequiredLeader => !self.settings().allows_inconclusive(),
-            _ => false,
+            _ if self.settings().allows_inconclusive() => false,
+            UnmetRequirement::RequiredLeader => true,
+            _ => matches!(origin, RunOrigin::Replay(_)),
         }
     }
 
@@ -613,6 +627,26 @@ impl TestDriver {
         is_other_test || (is_rebuilt && other_changes.is_empty())
     }
 
+    /// Returns `true` if `test` would be in this test's module, but its source does not name it. The list of tests in the
+    /// executable would not show that, because it lacks those of disabled features.
+    fn is_missing_neighbour(&self, test: &str) -> bool {
+        let location = &self.settings().location;
+        let Some((module, function)) = test.rsplit_once("::") else {
+            return false;
+        };
+        if module != location.module {
+            return false;
+        }
+
+        // The path of the source is relative to the root of the workspace.
+        let mut roots = Path::new(location.manifest_dir).ancestors();
+        let Some(source) = roots.find_map(|root| std::fs::read_to_string(root.join(location.file)).ok()) else {
+            return false;
+        };
+        let mut words = source.split(|character: char| !character.is_alphanumeric() && character != '_');
+        !words.any(|word| word == function)
+    }
+
     /// Returns the regression files for this test, sorted by name.
     fn regression_files(&self) -> Result<Vec<PathBuf>, TestFailure> {
         let Ok(entries) = std::fs::read_dir(self.regressions_dir()) else {
@@ -627,8 +661,16 @@ impl TestDriver {
         let mut own_files = Vec::new();
         for path in files {
             let input = schism_scenario::load_input(&path.display().to_string(), None)?;
-            if input.recording().is_some_and(|recording| recording.system == name) {
+            let Some(recording) = input.recording() else { continue };
+            if recording.system == name {
                 own_files.push(path);
+            } else if self.is_missing_neighbour(&recording.system) {
+                return Err(TestFailure::Harness(format!(
+                    "no test replays {}, because `{}` does not exist; set `system` in that file to the test's new name, or \
+                     delete the file",
+                    path.display(),
+                    recording.system
+                )));
             }
         }
         Ok(own_files)

@@ -143,7 +143,17 @@ impl TestSettings {
         };
 
         if self.is_scripted {
-            return Ok(scripted_run::without_faults(input.settings()).into());
+            let scenario = input.into_scenario(self.scenario)?;
+            let unused_keys = scripted_run::unused_keys(&scenario);
+            // A built-in scenario only lends its sites, because the user cannot edit it.
+            if !is_built_in && !unused_keys.is_empty() {
+                return Err(TestFailure::Harness(format!(
+                    "a scripted test makes its own requests and faults, so remove `{}` from {}",
+                    unused_keys.join("`, `"),
+                    self.scenario
+                )));
+            }
+            return Ok(scripted_run::without_faults(&scenario.settings).into());
         }
         if self.nemesis.is_empty() {
             return Ok(input);

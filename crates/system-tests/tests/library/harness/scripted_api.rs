@@ -335,13 +335,23 @@ async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
     assert_eq!(cluster.service().lengths(), [0, 0]);
 }
 
-#[schism::test(scenario = "tests/library/harness/between-nodes.toml", seeds = 2)]
+#[schism::test(scenario = "tests/library/harness/one-site.toml", seeds = 2)]
 async fn scenario_provides_sites(cluster: Cluster<Log>) {
     assert_eq!(cluster.nodes(), ["n1", "n2"]);
-    // The scenario's own partition, which starts at one second, does not apply to a scripted test.
     cluster.sleep(Duration::from_millis(1500)).await;
     let at_east = cluster.at_site("east");
     assert_eq!(at_east.call("n1", LogRequest::Append(1)).await, Ok(vec![1]));
+}
+
+#[schism::test(scenario = "tests/library/harness/between-nodes.toml")]
+#[ignore = "expected to fail; run as a subprocess by another test"]
+async fn with_listed_fault(_cluster: Cluster<Log>) {}
+
+#[test]
+fn scenario_with_faults_is_rejected() {
+    let lines = failure_output("scripted_api::with_listed_fault", &[]);
+    let report = unwrapped(&lines.join(" "));
+    assert!(report.contains("remove `workload`, `faults` from"), "{report}");
 }
 
 #[test]
