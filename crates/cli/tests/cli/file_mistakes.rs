@@ -160,13 +160,14 @@ impl Rewritten {
         let mut entries: Vec<_> = table.iter().collect();
         entries.sort_by_key(|(name, _)| name.span().start);
         for (name, value) in entries {
+            let written_name = &source[name.span()];
             let name: &str = name.get_ref();
             let entry_kind = match (name, tag("model")) {
                 _ if NAMED_ENTRIES.contains(&key) => format!("{kind}.*"),
                 ("parameters", Some(model)) => format!("{kind}.parameters({model})"),
                 _ => format!("{kind}.{name}"),
             };
-            self.text += &format!("{} = ", toml::Value::from(name));
+            self.text += &format!("{written_name} = ");
             self.write_value(source, value, &entry_kind, name);
             self.text += separator;
         }
@@ -174,8 +175,9 @@ impl Rewritten {
 
     fn write_value(&mut self, source: &str, value: &Spanned<DeValue>, kind: &str, key: &str) {
         match value.get_ref() {
-            // `equals` holds arbitrary JSON.
-            DeValue::Table(table) if key != "equals" => {
+            // A response's condition and an adapter's settings hold arbitrary JSON.
+            DeValue::Table(_) if key == "equals" || key == "settings" => self.text += "{}",
+            DeValue::Table(table) => {
                 self.text += "{\n";
                 self.write_entries(source, table, kind, key, ",\n");
                 self.text += "}";
