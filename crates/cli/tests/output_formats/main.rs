@@ -33,8 +33,8 @@ const SYNTAX: &[&str] = &[
     "\u{1b}[2J", "\u{9b}", "\u{202e}", "\u{8}", "\t", "\u{7f}", "\0", "🌍",
 ];
 
-/// The maximum number of pieces in a text, which must fit in a title and in the name of a file.
-const MAX_PIECES: usize = 12;
+/// The maximum number of pieces in a random text. Like all of [`SYNTAX`], it must fit in a title and in a file's name.
+const MAX_PIECES: usize = 20;
 
 /// Returns what is wrong with `output`, which is compared with the `plain` one of the same command.
 fn find_fault(output: &Output, plain: &Document) -> Option<String> {
@@ -73,16 +73,16 @@ fn users_text_stays_text_in_every_output_format() {
         faults
     };
 
-    // A few random cases could miss some syntax, so each piece is also tried once.
+    // Each case starts many processes, so there are few, and the first has all of the syntax.
     let syntax: Vec<String> = SYNTAX.iter().map(ToString::to_string).collect();
-    let faults: String = syntax.chunks(MAX_PIECES).map(list_faults).collect();
+    let faults = list_faults(&syntax);
     assert!(faults.is_empty(), "{faults}");
 
     let piece = prop_oneof![3 => select(syntax), 1 => any::<char>().prop_map(String::from)];
     let mut config = Config::default();
     // `PROPTEST_CASES` and `PROPTEST_RNG_SEED` select a longer search.
     if std::env::var_os("PROPTEST_CASES").is_none() {
-        config.cases = 4;
+        config.cases = 1;
         config.rng_seed = RngSeed::Fixed(0);
     }
     config.failure_persistence = None;

@@ -21,6 +21,8 @@ attempt_timeout_ms = 300
 operation_timeout_ms = 300
 "#;
 
+const LESSON: &str = include_str!("../../../teach/lessons/lessons/latency-not-bandwidth.toml");
+
 /// A node program that fails at its second event, with the file `message` as its last words.
 const FAILING_NODE: &str = r#"read -r event; echo '{"done":true}'; read -r event; cat message >&2; exit 1"#;
 
@@ -50,7 +52,7 @@ impl Output {
 
 /// Returns the outputs of all commands for `text`, always in the same order.
 pub(crate) fn write_outputs(text: &str) -> Vec<Output> {
-    let groups: [fn(&str) -> Vec<Output>; 5] = [run, sweep, history, grades, slides];
+    let groups: [fn(&str) -> Vec<Output>; 7] = [run, sweep, history, course, lesson, grades, slides];
     groups.par_iter().flat_map_iter(|group| group(text)).collect()
 }
 
@@ -109,13 +111,24 @@ impl FailingRun {
 
 fn run(text: &str) -> Vec<Output> {
     let run = FailingRun::new(text);
-    let FailingRun { dir, title, system, .. } = &run;
+    let FailingRun {
+        dir,
+        path,
+        title,
+        system,
+    } = &run;
 
     let printed = run.schism("run --html run.html --out run.toml");
     let recorded = printed.out.lines().find_map(|line| line.strip_prefix("recorded: "));
     let replay_command = recorded.expect("the run should be recorded").to_owned();
     let json = run.schism("run --format json --no-record").out;
     let trace = run.schism("export --to perfetto").out;
+    let comparison = schism(
+        dir,
+        "compare --systems dual-primary,raft --sim fast --html compare.html",
+        &[path],
+    )
+    .out;
 
     vec![
         Output::new("run", parsers::terminal, printed.out + &printed.err, &[]),
@@ -124,6 +137,8 @@ fn run(text: &str) -> Vec<Output> {
         Output::new("run --out", parsers::toml, dir.read("run.toml"), &[title, system]),
         Output::new("run --format json", parsers::json_lines, json, &[system]),
         Output::new("export --to perfetto", parsers::json, trace, &[]),
+        Output::new("compare", parsers::terminal, comparison, &[title]),
+        Output::new("compare --html", parsers::html, dir.read("compare.html"), &[title]),
     ]
 }
 
@@ -189,7 +204,7 @@ fn history(text: &str) -> Vec<Output> {
     let export = |format: &str| schism(&dir, &format!("export --to {format}"), &[&file]).out;
     let events = export("jepsen");
     dir.write("exported.edn", &events);
-    let reimported = schism(&dir, "export --to json exported.edn", &[]).out;
+    let reimported = dir.run("export --to json exported.edn").out;
 
     let all: &[&str] = &[&client, &key, &value, &action];
     vec![
@@ -216,6 +231,56 @@ fn history(text: &str) -> Vec<Output> {
             &[&key, &value],
         ),
     ]
+}
+
+fn course(text: &str) -> Vec<Output> {
+    let dir = TestDir::new();
+    let trial = json!({
+        "name": "short", "scenario": "short.toml", "faults": "None", "points": 1, "practice": "0..1", "held_out": 1,
+    });
+    let step = json!({"name": "store", "title": "One step", "build": "A store", "trials": [trial]});
+    let course = json!({"version": 1, "title": "One course", "steps": [step]});
+    std::fs::create_dir(dir.path("course")).unwrap();
+    dir.write("course/course.toml", &toml::to_string(&course).unwrap());
+    dir.write("course/short.toml", &format!("title = 'Short'{SCENARIO}"));
+
+    let student = to_file_name(text, "d");
+    let submission = format!("./{student}");
+    std::fs::create_dir(dir.path(&submission)).unwrap();
+    dir.write(&format!("{submission}/nodes.toml"), "node = 'sh node.sh'");
+    dir.write(&format!("{submission}/node.sh"), FAILING_NODE);
+    dir.write(&format!("{submission}/message"), text);
+
+    let command =
+        "course grade --course course --no-sandbox --jobs 1 --csv --junit junit.xml --gradescope results.json";
+    let csv = schism(&dir, command, &[&submission]).out;
+    vec![
+        Output::new("course grade --csv", parsers::csv, csv, &[&student]),
+        Output::new("course grade --junit", parsers::xml, dir.read("junit.xml"), &[&student]),
+        Output::new(
+            "course grade --gradescope",
+            parsers::json,
+            dir.read("results.json"),
+            &[],
+        ),
+    ]
+}
+
+fn lesson(text: &str) -> Vec<Output> {
+    let dir = TestDir::new();
+    // In a lesson's text, braces enclose the name of a value.
+    let title = to_title(text).replace(['{', '}'], "");
+    let mut lesson: toml::Table = toml::from_str(LESSON).unwrap();
+    lesson.insert("title".into(), title.as_str().into());
+    dir.write("lesson.toml", &lesson.to_string());
+
+    schism(&dir, "lesson lesson.toml --html lesson.html", &[]);
+    vec![Output::new(
+        "lesson --html",
+        parsers::html,
+        dir.read("lesson.html"),
+        &[&title],
+    )]
 }
 
 fn grades(text: &str) -> Vec<Output> {

@@ -39,13 +39,20 @@ impl Document {
     }
 
     pub(crate) fn contains(&self, text: &str) -> bool {
-        // JUnit reports spell out tabs too.
-        let without_spaces = |text: &str| text.replace(r"\u0009", "").split_whitespace().collect::<String>();
         match &self.content {
             Content::Strings(strings) => strings.iter().any(|string| string.contains(text)),
             Content::Shown(shown) => without_spaces(shown).contains(&without_spaces(&escape_control_chars(text))),
         }
     }
+}
+
+/// Removes white space, which an output may rewrap, and may spell out if it is a control character.
+fn without_spaces(text: &str) -> String {
+    let mut text: String = text.split_whitespace().collect();
+    for spelled_out in [r"\u0009", r"\u000b", r"\u000c", r"\u000d", r"\u0085"] {
+        text = text.replace(spelled_out, "");
+    }
+    text
 }
 
 pub(crate) fn terminal(output: &str) -> Parsed {
@@ -85,13 +92,17 @@ pub(crate) fn xml(output: &str) -> Parsed {
 }
 
 pub(crate) fn html(output: &str) -> Parsed {
+    // Only the embedded scripts and data, in Base64, have such long lines. They would take most of the test's time.
+    let lines = output.split_inclusive('\n');
+    let page: String = lines.filter(|line| line.len() < 100_000).collect();
+
     let mut emitter = DefaultEmitter::<()>::default();
     // Read the content of `<script>` and `<title>` as a browser does.
     emitter.naively_switch_states(true);
 
     let mut markup = Vec::new();
     let mut text = String::new();
-    for Ok(token) in Tokenizer::new_with_emitter(output, emitter) {
+    for Ok(token) in Tokenizer::new_with_emitter(page.as_str(), emitter) {
         match token {
             Token::String(part) => text += str::from_utf8(&part)?,
             Token::StartTag(tag) => markup.push(format!("{:?} {:?}", tag.name, tag.attributes.keys())),

@@ -3,6 +3,7 @@
 use crate::lessons::LessonFile;
 use crate::lessons::slider::Slider;
 use schism_commands::CliError;
+use schism_report::shell_quote;
 use schism_report::terminal_style::TerminalStyle;
 use schism_report::text_table::{Column, format_rows};
 use std::fmt;
@@ -32,11 +33,11 @@ impl FromStr for ParameterChange {
 impl fmt::Display for ParameterChange {
     /// Writes the option, in the form in which it is typed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.value {
-            toml::Value::String(text) => write!(f, "--set {}={text}", self.name),
-            list @ toml::Value::Array(_) => write!(f, "--set \"{}={list}\"", self.name),
-            value => write!(f, "--set {}={value}", self.name),
-        }
+        let value = match &self.value {
+            toml::Value::String(text) => text.clone(),
+            value => value.to_string(),
+        };
+        write!(f, "--set {}={}", shell_quote(&self.name), shell_quote(&value))
     }
 }
 
