@@ -68,6 +68,22 @@ fn named_kind_that_no_seed_has_tested_prevents_a_pass() {
 }
 
 #[test]
+fn missed_bound_on_availability_fails_a_run_and_a_sweep() {
+    let dir = TestDir::new();
+    // The scenario ends with its expectation for `raft`, and cuts west off from the majority.
+    for (bound, code) in [("at_most", exit::OK), ("at_least", exit::VIOLATION)] {
+        let availability = format!("availability = [{{ site = 'west', {bound} = 0.9 }}]\n");
+        dir.write("bounded.toml", &(dir.read("small.toml") + &availability));
+        dir.run_expecting(code, "run bounded.toml");
+        dir.run_expecting(
+            code,
+            "sweep bounded.toml --seeds 1 --determinism-samples 0 --out log.jsonl",
+        );
+        dir.run_expecting(code, "sweep merge log.jsonl");
+    }
+}
+
+#[test]
 fn enumeration_passes_only_with_all_of_its_schedules() {
     let sweep = "sweep small-cluster --enumerate phases=1,links=partitions --seeds 2 --determinism-samples 0";
     let output = TestDir::new().run_expecting(exit::INCONCLUSIVE, sweep);

@@ -3,6 +3,7 @@
 //! The code that creates a run states them, so the checks need not know where the run comes from.
 
 use crate::{CoveragePoint, Scenario};
+use schism_faults::kinds::FaultKindId;
 use schism_faults::schedule::Target;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +23,9 @@ pub struct Requirements {
     pub needs_fault: bool,
     /// Whether a system that declares disks must use them if a disk fault is generated.
     pub needs_disk_use: bool,
+    /// The kinds that the user has named in the nemesis. The system must support those that the run draws.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named_kinds: Vec<FaultKindId>,
     /// The coverage points that the run must hit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<CoveragePoint>,
@@ -90,6 +94,7 @@ impl Requirements {
             faults: FaultRule::Exercised,
             needs_fault: false,
             needs_disk_use: true,
+            named_kinds: Vec::new(),
             coverage: Vec::new(),
             required_leader: None,
             recorded_leaders: None,
@@ -151,6 +156,7 @@ impl Requirements {
         if self.faults == FaultRule::Exercised {
             self.faults = FaultRule::Supported;
         }
+        self.named_kinds.clear();
     }
 
     /// Adapts the requirements to a minimized run. It has only the faults that its violation needs, so each matters.

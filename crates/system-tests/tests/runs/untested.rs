@@ -42,7 +42,7 @@ fn leader_completeness_holds_only_after_a_re_election() {
 }
 
 #[test]
-fn pass_names_a_generated_kind_that_did_nothing() {
+fn unsupported_kind_prevents_a_pass_unless_a_built_in_scenario_names_it() {
     let nemesis = "[nemesis]
         faults = 4
         kinds = ['crash', 'slow_disk']
@@ -52,13 +52,30 @@ fn pass_names_a_generated_kind_that_did_nothing() {
         max_ms = 200
         failover_ms = 1000";
     // Dual-primary does not use its disk.
-    let untested = passing_outcome(nemesis, DUAL_PRIMARY).untested_faults;
+    let mut scenario = Scenario::parse("untested", &format!("{CLUSTER}{nemesis}")).unwrap();
+    let outcome = |scenario: &Scenario| run(scenario, DUAL_PRIMARY, 1, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome(&scenario).verdict, Verdict::Inconclusive);
+
+    scenario.settings.name = "chaos".into();
+    let built_in = outcome(&scenario);
+    assert_eq!(built_in.verdict, Verdict::Pass, "{:?}", built_in.inconclusive);
+    let untested = built_in.untested_faults;
 
     assert_eq!(untested.len(), 1, "{untested:?}");
     assert!(
         untested[&FaultKindId::SlowDisk].contains("no node synced its host's disk"),
         "{untested:?}"
     );
+}
+
+#[test]
+fn required_raft_state_must_be_reported() {
+    let required = "requires_raft_state = true";
+    passing_outcome(required, RAFT);
+
+    let scenario = Scenario::parse("untested", &format!("{CLUSTER}{required}")).unwrap();
+    let outcome = run(&scenario, DUAL_PRIMARY, 1, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome.verdict, Verdict::Inconclusive);
 }
 
 /// Returns an outcome that has tested neither of two checks, and neither of two kinds of fault.

@@ -10,6 +10,7 @@ use super::run_output::{Reproduction, RunOutputArgs};
 use super::terminal::Terminal;
 use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
+use schism_report::compare::{find_missed_bound, required_availability};
 use schism_run::{execute, generate};
 
 /// Arguments of `schism run`.
@@ -50,6 +51,7 @@ impl RunArgs {
         self.output.ensure_no_overwrite(inputs)?;
 
         let input = self.sim.apply(input, &[system])?;
+        let bounds = required_availability(input.settings(), system.name());
         let spec = generate(input, system, seed)?;
         let run_options = options.with_message_descriptions(self.output.writes_html());
         let result = execute(&spec, system, &run_options)?;
@@ -67,6 +69,11 @@ impl RunArgs {
         let output_status = self
             .output
             .write_output(&result, &determinism, &reproduction, terminal)?;
+
+        if let Some(problem) = find_missed_bound(&bounds, &result.outcome) {
+            terminal.print_note(&format!("not as expected: {problem}"));
+            return Ok(output_status.status(CommandStatus::Violation));
+        }
         Ok(output_status.status(result.outcome.verdict.into()))
     }
 }

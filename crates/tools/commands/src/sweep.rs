@@ -21,7 +21,7 @@ use crate::sweep_results::log::{AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
 use indicatif::ProgressBar;
 use schism_report::atomic_file::write_atomic;
-use schism_report::compare::find_tolerance;
+use schism_report::compare::{find_tolerance, required_availability};
 use schism_report::terminal_style::pluralize;
 use schism_report::{command_name, recording_file, shell_quote};
 use schism_run::{RunError, RunOptions, System, execute};
@@ -204,6 +204,7 @@ impl SweepArgs {
             profile: generator.profile().cloned(),
             is_generated: generator.is_random(),
             named_kinds: named_kinds(input),
+            bounds: required_availability(input.settings(), system.name()),
             random_sequences: self.faults.random_sequences,
             enumerate: generator.schedule_bound().cloned(),
             first_seed: seeds.iter().start,

@@ -15,7 +15,7 @@ use schism_run::{
     CompletedRun, LivenessResult, RunError, RunHooks, RunOptions, RunOutcome, System, execute_with_hooks,
 };
 use schism_scenario::{
-    AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation,
+    AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation, find_built_in,
 };
 use schism_trace::kv::{self, Op};
 use schism_trace::time::ScenarioTime;
@@ -459,6 +459,34 @@ fn unmet_liveness(expected: &SystemExpectation, outcome: &RunOutcome) -> Option<
         _ => return None,
     };
     Some(UnmetExpectation::new(format!("{} {problem}", outcome.system)))
+}
+
+/// Returns the bounds on the availability of `system` that the user has set. Those of a built-in scenario describe the
+/// runs that `compare` shows, and do not count.
+pub fn required_availability(settings: &RunSettings, system: &str) -> Vec<AvailabilityBound> {
+    let bounds_in = |settings: &RunSettings| {
+        let expectation = settings.expect.get(system);
+        expectation.map_or(Vec::new(), |expectation| expectation.availability.clone())
+    };
+
+    let bounds = bounds_in(settings);
+    let built_in = find_built_in(&settings.name);
+    if built_in.is_some_and(|built_in| bounds_in(&built_in.settings) == bounds) {
+        return Vec::new();
+    }
+    bounds
+}
+
+/// Describes the first of `bounds` that a run misses, if it has otherwise passed.
+pub fn find_missed_bound(bounds: &[AvailabilityBound], outcome: &RunOutcome) -> Option<String> {
+    if outcome.verdict != Verdict::Pass {
+        return None;
+    }
+
+    // A swarm may have generated a cluster without the site.
+    let has_site = |bound: &&AvailabilityBound| outcome.availability.iter().any(|row| row.site == bound.site);
+    let mut applicable = bounds.iter().filter(has_site);
+    applicable.find_map(|bound| describe_missed_bound(bound, outcome))
 }
 
 /// Describes how the share of operations that a site served in time during the faults misses `bound`, if it does.

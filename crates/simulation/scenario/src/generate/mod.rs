@@ -21,7 +21,9 @@ pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_profile::SystemProfile;
 
-use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError};
+use crate::{
+    FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, built_in_sources,
+};
 use materialize::materialize;
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::schedule::Origin;
@@ -149,7 +151,19 @@ impl Generator {
         }
 
         let mut spec = match self.fault_source(scenario) {
-            FaultSource::Fixed => materialize(scenario, seed)?,
+            FaultSource::Fixed => {
+                let mut spec = materialize(scenario, seed)?;
+                // A built-in scenario names its kinds for all systems.
+                let is_built_in = built_in_sources()
+                    .iter()
+                    .any(|(name, _)| *name == scenario.settings.name);
+                if let Some(nemesis) = &scenario.nemesis
+                    && !is_built_in
+                {
+                    spec.requirements.named_kinds.clone_from(&nemesis.kinds);
+                }
+                spec
+            }
             FaultSource::Swarm(swarm) => materialize(&scenario.sample_swarm(swarm, seed), seed)?,
             FaultSource::Adaptive(swarm, profile) => adaptive_sampling::generate(scenario, swarm, profile, seed)?,
             FaultSource::Enumerated(bound) => enumerated_scenario::generate(scenario, bound, self.profile(), seed)?,

@@ -56,6 +56,9 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
     if summary.unavailable > 0 {
         lines.push(unavailable_line(summary));
     }
+    if tally.missed_bounds > 0 {
+        lines.push(VerdictLine::count("availability out of bounds", tally.missed_bounds));
+    }
     if tally.inconclusive > 0 {
         lines.push(inconclusive_line(tally));
     }

@@ -10,7 +10,7 @@ use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::FaultKindId;
 use schism_run::{ErrorClass, RunOutcome};
 use schism_scenario::recorded_inputs::{FileHashes, RecordedInputs};
-use schism_scenario::{KnownFailure, SweepTolerance, SystemProfile};
+use schism_scenario::{AvailabilityBound, KnownFailure, SweepTolerance, SystemProfile};
 use schism_search::tally::REPLACEMENT_OFFSET;
 use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
@@ -29,7 +29,7 @@ const MAX_COUNT: u64 = u32::MAX as u64;
 const MAX_NODES: usize = 15;
 
 /// The first line of a log, which identifies the sweep.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LogHeader {
     /// The scenario's name.
     pub scenario: String,
@@ -56,6 +56,9 @@ pub(crate) struct LogHeader {
     /// The kinds of fault that the user has named in the nemesis.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_kinds: Vec<FaultKindId>,
+    /// The bounds on availability that the user has set for the system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bounds: Vec<AvailabilityBound>,
     /// Whether random sequences were added to the scenario.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub random_sequences: bool,
@@ -467,6 +470,7 @@ pub(crate) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
         profile: None,
         is_generated: false,
         named_kinds: Vec::new(),
+        bounds: Vec::new(),
         random_sequences: false,
         enumerate: None,
         first_seed,

@@ -200,6 +200,7 @@ impl SweepSummary {
         });
         tally.is_unbounded = header.is_unbounded;
         tally.named_kinds = header.named_kinds;
+        tally.bounds = header.bounds;
 
         SweepSummary {
             scenario: header.scenario,

@@ -26,10 +26,11 @@ pub use untested::{Untested, describe_uncovered, group_by_reason, named_kinds};
 use assessment::summarize_reasons;
 use schism_checks::{CheckName, Verdict};
 use schism_faults::kinds::FaultKindId;
+use schism_report::compare::find_missed_bound;
 use schism_report::terminal_style::pluralize;
 use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOutcome};
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
-use schism_scenario::{KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
+use schism_scenario::{AvailabilityBound, KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -143,6 +144,12 @@ pub struct SeedTally {
     /// The kinds of fault that the user has asked the nemesis for. See [`named_kinds`].
     #[serde(skip)]
     pub named_kinds: Vec<FaultKindId>,
+    /// The bounds on availability that every seed must meet.
+    #[serde(skip)]
+    pub bounds: Vec<AvailabilityBound>,
+    /// The number of seeds that have missed one of them.
+    #[serde(skip)]
+    pub missed_bounds: u64,
     /// The checks and faults that no seed has tested.
     pub untested: Untested,
     /// The promised property that no seed has exercised yet, if any.
@@ -197,6 +204,12 @@ impl SeedTally {
 
     fn add_outcome(&mut self, seed: u64, outcome: &RunOutcome) -> SeedReport {
         self.untested.add(outcome);
+
+        if let Some(problem) = find_missed_bound(&self.bounds, outcome) {
+            self.add_coverage(seed, &outcome.properties);
+            self.missed_bounds += 1;
+            return self.add_report(seed, SeedClass::Unexpected, problem);
+        }
 
         let failed = FailedCheck::from_violations(&outcome.violations);
         self.add_checked(seed, &outcome.properties, &failed, &outcome.inconclusive_reasons())

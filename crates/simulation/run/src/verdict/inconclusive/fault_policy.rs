@@ -3,13 +3,15 @@
 //! | origin | requirement |
 //! |---|---|
 //! | listed | each is tested |
-//! | generated | at least one is tested |
+//! | generated | at least one is tested, and each kind that the user has named is supported |
 //! | background, enumerated | none |
 //!
 //! [`is_required`] and [`is_left_to_other_seeds`] have the exceptions.
 
 use super::fault_status::{Cause, FaultResult, FaultStatus};
 use super::reason::{InconclusiveReason, UnmetRequirement};
+use schism_faults::definition::FaultTiming;
+use schism_faults::kinds::FaultKindId;
 use schism_faults::schedule::Origin;
 use schism_scenario::{FaultRule, Requirements};
 
@@ -27,6 +29,9 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
     required.retain(|fault| is_required(fault, requirements));
     if let Some(fault) = required_generated_fault(&relevant, requirements) {
         required.push(fault);
+    }
+    for kind in &requirements.named_kinds {
+        required.extend(unsupported_fault_of(*kind, &relevant));
     }
 
     // Each required fault that is untested gives a reason.
@@ -61,6 +66,21 @@ fn required_generated_fault<'a>(faults: &[&'a FaultResult], requirements: &Requi
         return None;
     }
     generated.first().copied()
+}
+
+/// Returns a fault of `kind` if the run has some, and shows that the system does not support that kind.
+fn unsupported_fault_of<'a>(kind: FaultKindId, faults: &[&'a FaultResult]) -> Option<&'a FaultResult> {
+    // The support for these depends on the moment or on the parameters, so only many seeds can show that it is lacking.
+    if kind.timing() == FaultTiming::Once || kind == FaultKindId::Messages {
+        return None;
+    }
+
+    let mut of_kind = faults.to_vec();
+    of_kind.retain(|fault| fault.kind == kind);
+    let is_unsupported = of_kind
+        .iter()
+        .all(|fault| matches!(fault.cause(), Some(Cause::Unsupported | Cause::UnusedDisk)));
+    of_kind.first().copied().filter(|_| is_unsupported)
 }
 
 /// Returns `true` if no other fault can stand in for `fault`.
@@ -109,7 +129,6 @@ mod tests {
     use Cause::*;
     use Origin::*;
     use UnmetRequirement::{FaultEffective, FaultExercised, RoleReported};
-    use schism_faults::kinds::FaultKindId;
 
     const TESTED: Option<Cause> = None;
 

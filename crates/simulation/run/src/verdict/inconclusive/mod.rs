@@ -33,8 +33,8 @@ use schism_checks::history::{History, Operation};
 use schism_checks::{CheckName, format_seconds};
 use schism_scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
 use schism_sim::sim::SimOutput;
-use schism_trace::HostSet;
 use schism_trace::time::ScenarioTime;
+use schism_trace::{Event, EventKind, HostSet};
 use std::collections::BTreeMap;
 
 const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or \
@@ -178,6 +178,22 @@ impl CheckInput<'_> {
         Some(InconclusiveReason::new(UnmetRequirement::WitnessSupported, message))
     }
 
+    /// Returns a reason if the scenario requires the state of Raft, and the trace has none.
+    fn find_missing_raft_state(&self) -> Option<InconclusiveReason> {
+        let is_raft_state = |event: &Event| {
+            matches!(
+                event.kind,
+                EventKind::FoundLog { .. } | EventKind::Vote { .. } | EventKind::Append { .. }
+            )
+        };
+        if !self.spec.settings.requires_raft_state || self.output.trace.events.iter().any(is_raft_state) {
+            return None;
+        }
+
+        let message = "the scenario sets `requires_raft_state`, but no node reported a vote or a log".to_owned();
+        Some(InconclusiveReason::new(UnmetRequirement::Feature, message))
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -219,6 +235,7 @@ pub(super) fn find_reasons(
     }
     reasons.extend(input.find_absent_node());
     reasons.extend(input.find_serving_witness());
+    reasons.extend(input.find_missing_raft_state());
 
     for point in &requirements.coverage {
         let hits = coverage.get(point).copied().unwrap_or(0);
