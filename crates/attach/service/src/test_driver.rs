@@ -7,6 +7,7 @@ use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
 use crate::test_settings::{Isolation, REGRESSIONS_DIR, REPLAY_VAR, ReplayReport, TestSettings};
 use schism_checks::Verdict;
+use schism_report::compare::required_availability;
 use schism_report::recording_file::file_name_with_hash;
 use schism_run::generator::create_generator;
 use schism_run::{RunError, UnmetRequirement};
@@ -297,6 +298,7 @@ impl TestDriver {
     fn run_seeds(&self, cases: &SeedCases<'_>, seeds: SeedRange, rule: TallyRule) -> SeedResults {
         let name = self.settings().location.libtest_name();
         let mut tally = SeedTally::new(rule);
+        tally.bounds = required_availability(self.input.settings(), &self.settings().qualified_name());
         if !is_single_seed() {
             tally.named_kinds = schism_search::tally::named_kinds(&self.input);
         }
@@ -333,6 +335,12 @@ impl TestDriver {
         };
         if matches!(report.class, SeedClass::HarnessError | SeedClass::NoVerdict) {
             return Err(TestFailure::Harness(report.to_string()));
+        }
+        // A run that only misses a bound on availability has no violation to minimize.
+        if let Ok(run) = result
+            && run.summary.outcome.verdict == Verdict::Pass
+        {
+            return Err(TestFailure::Search(report.to_string()));
         }
 
         let origin = RunOrigin::Seed {

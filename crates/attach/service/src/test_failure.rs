@@ -17,7 +17,7 @@ pub(crate) enum TestFailure {
         summary: String,
         example: Option<Box<SeedReport>>,
     },
-    /// A test that generates its own runs has failed with this report.
+    /// A test that generates its own runs, or one that misses a bound on availability, has failed with this report.
     Search(String),
     /// The test could not be run, or two runs of the same seed differed.
     Harness(String),
