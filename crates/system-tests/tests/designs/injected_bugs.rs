@@ -69,8 +69,7 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     assert_eq!(correct.failed_checks(), [], "{scenario} without {bug}");
 }
 
-/// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose
-/// these bugs.
+/// Uses fixed fault schedules to check that some bugs affect clients, because random seeds rarely expose them.
 #[test]
 fn rarely_triggered_bugs_are_client_visible() {
     for bug in [Bug::ReleasedByAnyone, Bug::OwnGrantGivenAway] {

@@ -233,7 +233,7 @@ fn row(id: u32, client: u32, call: RegisterCall, start: u64, end: u64) -> Operat
     row_ns(Id(id), Client(client), call, start..end)
 }
 
-/// Like [`row`], for histories that are written out by hand.
+/// Like [`row`], for histories that are written out in full.
 fn row_ns(id: Id, client: Client, call: RegisterCall, nanos: Range<u64>) -> OperationRow {
     row_during(id, client, call, crate::test_interval(nanos))
 }

@@ -1,4 +1,4 @@
-//! A typical hand-written replicated key-value store over TCP, with the bugs that such stores often ship with. It never
+//! A typical replicated key-value store over TCP, with the bugs that such stores often ship with. It never
 //! reports its leader, and keeps its data in a database that faults do not affect.
 //!
 //! A majority elects one leader. The leader acknowledges a write once a majority has stored it. It serves a read once a

@@ -1,4 +1,4 @@
-//! Hand-written histories in EDN and JSON, with their expected verdicts and explanations.
+//! Fixed histories in EDN and JSON, with their expected verdicts and explanations.
 
 use super::super::ConsistencyModel::Linearizable;
 use super::super::{MODELS, infer_model};

@@ -1,4 +1,4 @@
-//! Tests of the status of faults, with traces and histories that are written by hand.
+//! Tests of the status of faults, with fixed traces and histories.
 
 use super::*;
 use crate::plan::RunPlan;
