@@ -113,10 +113,12 @@ fn redrawing_earns_no_points_without_a_conclusive_pass() {
     assert_fails(&rare, &refuses_until(forever_ms), "unserved", Redrawn(0));
     assert_fails(&rare, &refuses_until(fault_end_ms), "inconclusive", Redrawn(2));
 
-    // The program never reports a leader.
+    // The program never reports a leader. Without any role, a node that acknowledges a write would count as one.
+    let report = "print(json.dumps({'role': 'follower', 'term': 1}))";
+    let follower = ECHO.replace("body = event", &format!("{report}\n    body = event"));
     assert_fails(
         "fault = \"pause\"\ntarget = \"@leader\"",
-        ECHO,
+        &follower,
         "inconclusive",
         Redrawn(0),
     );

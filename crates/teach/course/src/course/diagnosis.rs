@@ -97,7 +97,7 @@ fn find_inconclusive_cause(requirement: UnmetRequirement) -> InconclusiveCause {
         // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
         SecondLeader | Coverage(_) | FaultExercised | RequiredLeader | CheckerBudget => InconclusiveCause::Chance,
         // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
-        RoleReported | FaultEffective | Determinism => InconclusiveCause::System,
+        RoleReported | FaultEffective | Feature | Determinism => InconclusiveCause::System,
         // Few operations are acknowledged if the program is slow to recover, but also if the faults leave it no time.
         _ => InconclusiveCause::Unknown,
     }
