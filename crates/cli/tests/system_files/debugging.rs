@@ -52,14 +52,14 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
         "pass",
     );
 
-    // The scenario puts 7 at 0.5 s. Its put of 8 at 1.5 s is refused until n1 has restarted.
+    // The scenario puts 7 at 0.5 s. Its put of 8 at 1.5 s cannot connect until n1 has restarted.
     let expected = [
         "the time stays at 0 until the warm-up has ended",
         "<- n1: done 0.000 s warm-up",
         "0.500 s client 0 #1 put k1=7 -> n1",
         "n1 | stored /k1 7",
         "1.400 s fault starts: crash of n1",
-        "#3 put k1=8 <- n1: refused: ",
+        "#3 put k1=8 <- n1: failed without a response: connection refused",
         "n1 | stored /k1 8",
     ];
     let positions = expected.map(|text| log.find(text).unwrap_or_else(|| panic!("no `{text}` in {log}")));
