@@ -143,7 +143,7 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
     let output = assert_prints(
         &dir,
         search,
-        exit::OK,
+        exit::INCONCLUSIVE,
         "(commands that never succeeded) add_member, remove_member, stuck",
     );
     assert!(output.contains("(successes) move"), "{output}");

@@ -59,6 +59,7 @@ pub(crate) fn passing_outcome(seed: u64) -> RunOutcome {
         coverage: BTreeMap::new(),
         sometimes: BTreeMap::new(),
         commands: BTreeMap::new(),
+        search_goals: BTreeMap::new(),
     }
 }
 

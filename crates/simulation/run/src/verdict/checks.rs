@@ -479,6 +479,7 @@ impl CheckInput<'_> {
             coverage: self.listed_coverage(&counts.coverage),
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),
+            search_goals: self.search_goals(),
         };
 
         outcome.decide(reasons);

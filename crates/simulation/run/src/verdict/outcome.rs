@@ -389,6 +389,9 @@ pub struct RunOutcome {
     /// The number of times that each of the system's operator commands succeeded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub commands: BTreeMap<String, u64>,
+    /// What some run of a search must achieve, worded to follow "no seed", and whether this run has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub search_goals: BTreeMap<String, bool>,
 }
 
 /// Serializes counts by node with keys such as `n2`, in numerical order, for `#[serde(with = ...)]`.

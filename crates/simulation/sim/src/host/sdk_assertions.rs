@@ -7,7 +7,7 @@ use crate::executor::process_table::{NodePanic, PanicOrigin};
 use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The assertions of all programs of a run.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +19,8 @@ pub struct SdkAssertions {
     /// The number of processes in which each `sometimes` or `reachable` was true, by message. An `always` that must be
     /// reached is listed too, with the number of processes that reached it.
     pub coverage: BTreeMap<String, u64>,
+    /// The message of each `always` that must be reached.
+    pub required_always: BTreeSet<String>,
 }
 
 /// The error for a line of an SDK that is not JSON, or is an assertion of an unknown type.
@@ -89,6 +91,9 @@ impl SdkAssertions {
             let count = self.coverage.entry(message.to_owned()).or_default();
             if !matches!(evaluation, Evaluation::NotCovered) {
                 *count += 1;
+            }
+            if assertion["assert_type"] == "always" {
+                self.required_always.insert(message.to_owned());
             }
         }
 

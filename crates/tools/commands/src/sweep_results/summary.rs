@@ -470,6 +470,22 @@ mod tests {
     }
 
     #[test]
+    fn goal_of_a_search_must_be_achieved_by_some_seed() {
+        let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
+        let rows = [
+            (false, CommandStatus::Inconclusive),
+            (true, CommandStatus::Expected),
+            (false, CommandStatus::Expected),
+        ];
+        for (seed, (is_achieved, status)) in (0..).zip(rows) {
+            let mut outcome = test_fixtures::passing_outcome(seed);
+            outcome.search_goals.insert("reached the assertion `m`".into(), is_achieved);
+            add(&mut summary, &outcome);
+            assert_eq!(summary.status(), status);
+        }
+    }
+
+    #[test]
     fn speed_of_resumed_sweep_excludes_earlier_seeds() {
         let mut summary = SweepSummary::new(&test_header(0, 3), ExpectedVerdict::Pass);
         let outcome = test_fixtures::passing_outcome(3);

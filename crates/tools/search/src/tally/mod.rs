@@ -411,6 +411,10 @@ impl SeedTally {
             return Some(format!("no seed tested {kind}, which the nemesis names: {reason}"));
         }
 
+        if let Some(goal) = self.untested.find_goal() {
+            return Some(format!("no seed {goal}"));
+        }
+
         let profile = self.rule.adaptive_profile()?;
         if let Some((nodes, problem)) = profile.broken_listed_size() {
             return Some(format!(

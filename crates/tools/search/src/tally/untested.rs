@@ -19,6 +19,9 @@ pub struct Untested {
     /// The features that the system lacked in some run.
     #[serde(skip_serializing_if = "StatusMap::is_empty")]
     features: StatusMap<String>,
+    /// Whether some run has achieved each of [`RunOutcome::search_goals`].
+    #[serde(skip)]
+    goals: BTreeMap<String, bool>,
 }
 
 /// The best status so far for each item. It does not depend on the order of the seeds.
@@ -55,6 +58,10 @@ impl Untested {
             self.features.add(feature.clone(), untested(reason));
         }
 
+        for (goal, is_achieved) in &outcome.search_goals {
+            *self.goals.entry(goal.clone()).or_default() |= *is_achieved;
+        }
+
         // The faults of such a run are not examined.
         if outcome.ended_early {
             return;
@@ -73,6 +80,12 @@ impl Untested {
         self.checks
             .untested()
             .any(|(check, _)| *check == CheckName::FaultCoverage)
+    }
+
+    /// Returns a goal that no run has achieved.
+    pub(super) fn find_goal(&self) -> Option<&str> {
+        let (goal, _) = self.goals.iter().find(|(_, is_achieved)| !**is_achieved)?;
+        Some(goal.as_str())
     }
 
     /// Returns one of `kinds` that some run has had but none has exercised, with the reason.

@@ -10,6 +10,7 @@
 //! * `fault_policy`: the statuses that prevent a pass.
 //! * `replaced_operations`: operations that the system lacks.
 //! * `required_leader`: faults that assume another leader.
+//! * `search_goals`: what only a whole search must achieve.
 
 pub(super) mod fault_classification;
 mod fault_policy;
@@ -19,6 +20,7 @@ mod no_effect_faults;
 mod reason;
 mod replaced_operations;
 pub(super) mod required_leader;
+mod search_goals;
 mod too_few_acks;
 mod unexercised_faults;
 
