@@ -1,6 +1,6 @@
 //! Tests that the files of the first release still open, with all their content. The server tests its own directories.
 //!
-//! The executable of that release has written or accepted each file in `0.1.0/`. Never edit them: if a test fails, the
+//! That release has written or accepted each file in `0.1.0/`, or decoded its content. Never edit them: if a test fails, the
 //! format needs a migration.
 
 #[path = "../cli/exit.rs"]
@@ -98,7 +98,6 @@ fn trace_keeps_every_event() {
         last_of_each_kind.insert(kind, json!({"count": count + 1, "last": event}));
     }
     let expected = serde_json::from_str(&read("recording.events.json")).unwrap();
-    std::fs::write("/tmp/events.json", json!(last_of_each_kind).to_string()).unwrap();
     assert_includes(&json!(last_of_each_kind), &expected, "trace");
 }
 

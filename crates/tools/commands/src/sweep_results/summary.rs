@@ -479,7 +479,9 @@ mod tests {
         ];
         for (seed, (is_achieved, status)) in (0..).zip(rows) {
             let mut outcome = test_fixtures::passing_outcome(seed);
-            outcome.search_goals.insert("reached the assertion `m`".into(), is_achieved);
+            outcome
+                .search_goals
+                .insert("reached the assertion `m`".into(), is_achieved);
             add(&mut summary, &outcome);
             assert_eq!(summary.status(), status);
         }
