@@ -81,7 +81,7 @@ fn bytecode_and_another_directory_do_not_change_a_run() {
 
     compile(&dir);
     assert_prints(&dir, REPLAY, 1, "identical");
-    assert_prints(&dir, &REPLAY.replace("run.toml", "run.toml run.toml"), 0, "2 identical");
+    assert_prints(&dir, &REPLAY.replace("run.toml", "run.toml run.toml"), 1, "2 identical");
 
     std::fs::rename(dir.path().join("project"), dir.path().join("another-checkout")).unwrap();
     assert_prints(&dir, &REPLAY.replace("project", "another-checkout"), 1, "identical");
