@@ -235,10 +235,11 @@ fn last_writer_wins_store_passes() -> Gossip<KeyValue> {
 fn gossip_is_not_linearizable() {
     let outcome = run_service(set(Bug::ClaimsTooMuch), &scenario(), 0).outcome;
     assert_eq!(outcome.linearizable, Some(false));
+    // It has no leaders, so this is no split-brain.
     assert_fails(
         set(Bug::ClaimsTooMuch),
-        "split_brain",
-        "n1 acknowledged client 2's Add(",
+        "linearizability",
+        "one of the two must have been added first",
     );
 }
 
