@@ -74,7 +74,11 @@ pub(crate) fn run_test_with<A: Application>(
     let instantiate = move |settings: &_| {
         let application = factory();
         // The application's own format takes the place of those that the check tries.
-        let check_entry = check_entry.filter(|_| !serializes_messages(&application));
+        let check_entry = if serializes_messages(&application) {
+            None
+        } else {
+            check_entry
+        };
         cluster::instantiate(application, storage.clone(), check_entry, settings)
     };
 

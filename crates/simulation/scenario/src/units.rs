@@ -48,7 +48,7 @@ fn field_at(text: &str, span: Range<usize>) -> Option<&str> {
     let assigned = text.get(span.end..)?.trim_start_matches(' ').strip_prefix('=');
     if let Some(value) = assigned {
         let is_list = value.trim_start().starts_with('[');
-        return text.get(span).filter(|_| is_list);
+        return if is_list { text.get(span) } else { None };
     }
 
     let (before_equals, value_start) = text.get(..span.start)?.rsplit_once('=')?;

@@ -88,7 +88,11 @@ impl SystemProfile {
 
     /// Returns a size that the system lists but that does not work even without faults, with the reason.
     pub fn broken_listed_size(&self) -> Option<&(u16, String)> {
-        self.skipped_sizes.first().filter(|_| self.lists_sizes)
+        if self.lists_sizes {
+            self.skipped_sizes.first()
+        } else {
+            None
+        }
     }
 
     /// Describes each size that was left out, each time that could not be measured, and each violation.

@@ -80,7 +80,7 @@ fn unsupported_fault_of<'a>(kind: FaultKindId, faults: &[&'a FaultResult]) -> Op
     let is_unsupported = of_kind
         .iter()
         .all(|fault| matches!(fault.cause(), Some(Cause::Unsupported | Cause::UnusedDisk)));
-    of_kind.first().copied().filter(|_| is_unsupported)
+    if is_unsupported { of_kind.first().copied() } else { None }
 }
 
 /// Returns `true` if no other fault can stand in for `fault`.
