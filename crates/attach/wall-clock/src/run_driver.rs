@@ -170,7 +170,7 @@ impl RunDriver<'_> {
         clients: &ClusterSimulation,
         tasks: &[tokio::task::JoinHandle<()>],
     ) -> Result<(), RealRunError> {
-        let mut transitions = TransitionQueue::new(&self.spec);
+        let mut transitions = TransitionQueue::new(self.spec);
         let quiet_start = self.spec.quiet_period_start();
 
         loop {

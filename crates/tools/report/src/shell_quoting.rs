@@ -3,6 +3,7 @@
 use schism_checks::history::text_escaping::needs_escaping;
 
 /// Quotes `word` for the shell, if necessary.
+#[expect(clippy::missing_panics_doc, reason = "a word with a NUL does not reach `shlex`")]
 pub fn shell_quote(word: &str) -> String {
     // `shlex` knows only POSIX shells. Slashes and double quotes work in `cmd.exe`, PowerShell and Git Bash alike.
     if cfg!(windows) {
