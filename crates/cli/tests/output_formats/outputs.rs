@@ -23,7 +23,7 @@ operation_timeout_ms = 300
 
 const LESSON: &str = include_str!("../../../teach/lessons/lessons/latency-not-bandwidth.toml");
 
-/// A node program that fails at its second event, with the file `message` as its last words.
+/// A node program that fails at its second event, after printing the file `message`.
 const FAILING_NODE: &str = r#"read -r event; echo '{"done":true}'; read -r event; cat message >&2; exit 1"#;
 
 /// What a command has written to a file or a stream.

@@ -309,7 +309,7 @@ impl<'a> KeyEvents<'a> {
     ) -> ModelVerdict {
         sort_by_key(&mut calls, |call| call.at);
 
-        // Replicas that agree early have converged too, but an early read that is stale proves nothing.
+        // Replicas that agree early have converged too, but a stale early read is no violation.
         let final_reads = self.final_reads();
         let must_have_converged = !final_reads.is_empty();
         let compared_reads = if must_have_converged {
