@@ -40,6 +40,10 @@ impl DoctorArgs {
                 .check()
                 .map_err(|error| CliError::Harness(error.to_string()))?;
         }
+        #[cfg(target_os = "linux")]
+        if self.feature == Feature::Real {
+            schism_wall_clock::check_protection().map_err(|error| CliError::Harness(error.to_string()))?;
+        }
         Ok(CommandStatus::Expected)
     }
 }

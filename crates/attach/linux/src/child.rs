@@ -2,7 +2,7 @@
 
 use crate::Command;
 use crate::exit_description::{
-    describe_event, describe_exit, exit_reason, is_crash, is_orderly_exit, is_unintended_crash,
+    PRINTED_PANIC, describe_event, describe_exit, exit_reason, is_crash, is_orderly_exit, is_unintended_crash,
 };
 use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
@@ -175,7 +175,7 @@ impl Child {
         // Let the thread print the rest of its message.
         tokio::time::sleep(Duration::from_millis(1)).await;
 
-        let reason = describe_event(&self.output.program.borrow(), "printed a panic message", &self.output());
+        let reason = describe_event(&self.output.program.borrow(), PRINTED_PANIC, &self.output());
         self.host
             .sim_state()
             .report_program_panic(self.host.id(), reason.to_string());

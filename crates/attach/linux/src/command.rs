@@ -14,7 +14,9 @@ pub const TEMP_DIR: &str = "/tmp";
 /// The directory for the PID files, locks and sockets of daemons. It is private like [`TEMP_DIR`].
 pub const RUN_DIR: &str = "/run";
 
-/// The file to which the Antithesis SDKs write their assertions.
+/// The environment variable that names the file to which the Antithesis SDKs write their assertions.
+pub const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+/// That file, on a simulated host.
 pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
 
 /// A program to run on a simulated host, with its arguments and environment.
@@ -185,7 +187,7 @@ impl Command {
     /// Returns the variables of the command and the defaults, as `NAME=value`.
     fn environment(&self, home: &str, search_path: &str) -> Vec<String> {
         let mut env = BTreeMap::from([
-            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS_FILE),
+            (ASSERTIONS_VARIABLE, ASSERTIONS_FILE),
             ("GOMAXPROCS", "1"),
             ("HOME", home),
             ("PATH", search_path),

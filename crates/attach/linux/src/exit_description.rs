@@ -7,6 +7,8 @@ use std::process::ExitStatus;
 
 /// The exit code of a Rust program whose main thread has panicked.
 const PANIC_EXIT_CODE: i32 = 101;
+/// The event for [`describe_event`] if a thread or a task panics, which need not end its process.
+pub(crate) const PRINTED_PANIC: &str = "printed a panic message";
 /// The number of output lines in a description.
 const REPORTED_LINES: usize = 8;
 /// Lower-case text that marks the line with the cause of an exit, for programs that print a stack trace, their usage or
@@ -52,6 +54,18 @@ fn starts_stack_trace(line: &str) -> bool {
 /// Returns `true` if `line` shows that a program has printed a stack trace.
 pub(crate) fn has_stack_trace(line: &str) -> bool {
     starts_stack_trace(line) || line.starts_with(NODE_REPORT_END)
+}
+
+/// Returns `true` if `line` is the first of the message of a Rust panic.
+pub(crate) fn starts_panic_message(line: &str) -> bool {
+    line.starts_with("thread '") && line.contains(" panicked at ")
+}
+
+/// Describes the first Rust panic in a part of the `output` of `program`, if there is one.
+pub fn describe_panic(program: &str, output: &str) -> Option<String> {
+    let from_panic = output.lines().skip_while(|line| !starts_panic_message(line));
+    let message: Vec<&str> = from_panic.take(REPORTED_LINES).collect();
+    (!message.is_empty()).then(|| describe_event(program, PRINTED_PANIC, &message.join("\n")).to_string())
 }
 
 /// Returns `true` if the error at the end of `output` is that a module is not installed.

@@ -44,9 +44,9 @@ mod spawn;
 mod wait_queue;
 
 pub use child::Child;
-pub use command::{Command, DATA_DIR, RUN_DIR, TEMP_DIR};
+pub use command::{ASSERTIONS_VARIABLE, Command, DATA_DIR, RUN_DIR, TEMP_DIR};
 pub use error::ProcessError;
-pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
+pub use exit_description::{describe_exit, describe_panic, error_line, is_orderly_exit, last_lines};
 pub use fixed_paths::PROJECT_DIR;
 #[cfg(target_os = "linux")]
 pub use installed_software::contains_code;

@@ -1,7 +1,9 @@
 //! The output of a program, and the log for debugging.
 
 use crate::Command;
-use crate::exit_description::{exit_reason, file_name, has_stack_trace, is_crash, reports_missing_module};
+use crate::exit_description::{
+    exit_reason, file_name, has_stack_trace, is_crash, reports_missing_module, starts_panic_message,
+};
 use schism_sim::executor::output_attribution;
 use schism_sim::executor::process_table::ExitReason;
 use schism_sim::host::{Host, SimStateAccess};
@@ -122,7 +124,7 @@ impl Output {
     }
 
     fn handle_line(&self, line: &str) {
-        if line.starts_with("thread '") && line.contains(" panicked at ") {
+        if starts_panic_message(line) {
             self.panics.update(|count| count + 1);
             self.panicked.notify_one();
         }

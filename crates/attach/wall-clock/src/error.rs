@@ -10,6 +10,9 @@ pub(crate) enum RealRunError {
     /// The network could not be set up.
     #[error("cannot set up the network: {0}")]
     Network(io::Error),
+    /// The machine's files could not be protected.
+    #[error("cannot make the machine's files read-only, which needs mount_setattr(2) of Linux 5.12: {0}")]
+    Protection(io::Error),
     /// A node process could not be started or exited unexpectedly.
     #[error("{0}")]
     Node(String),
@@ -34,6 +37,7 @@ impl From<RealRunError> for RunError {
     fn from(error: RealRunError) -> RunError {
         let class = match error {
             RealRunError::Network(_)
+            | RealRunError::Protection(_)
             | RealRunError::ClientPanicked
             | RealRunError::TooManyEvents
             | RealRunError::Harness(_) => ErrorClass::Internal,

@@ -13,6 +13,7 @@
 //! * `network_namespaces`: the network namespace of a host.
 //! * `packet_router`: forwards packets according to the simulator's links and faults.
 //! * `node_processes`: node processes. `node_mounts` protects the machine's files, and gives each host its own.
+//! * `process_reports`: their panics and assertions.
 //! * `unsupported_faults`: faults that have no effect on real processes.
 //! * `error`: the error type.
 
@@ -26,6 +27,7 @@ mod node_mounts;
 mod node_processes;
 mod overload;
 mod packet_router;
+mod process_reports;
 mod real_hosts;
 mod run_driver;
 mod run_launcher;
@@ -35,4 +37,5 @@ mod supervisor;
 mod unsupported_faults;
 
 pub use overload::excuse_delayed_results;
+pub use run_launcher::check_protection;
 pub use scheduling_delay::{DelaySample, SchedulingDelay};

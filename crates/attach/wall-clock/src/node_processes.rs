@@ -2,11 +2,13 @@
 
 use super::network_namespaces::NetworkNamespaces;
 use super::node_mounts::{DATA_ROOT, create_host_dirs, spawn_with_mounts};
+use super::process_reports::{Report, ReportReader};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use schism_linux::{TEMP_DIR, describe_exit, error_line};
+use schism_linux::{ASSERTIONS_VARIABLE, TEMP_DIR, describe_exit, error_line};
 use schism_service::ExpandedProgram;
 use schism_trace::HostId;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -55,6 +57,10 @@ pub(crate) struct NodeProcesses {
     specs: Vec<ExpandedProgram>,
     running: Vec<RunningProcess>,
     waiting: Vec<WaitingProcess>,
+    /// The reader of the last process of each spec, by index. It outlives that process, whose last lines count too.
+    readers: BTreeMap<usize, ReportReader>,
+    /// The reports that the caller has yet to take.
+    reports: Vec<Report>,
 }
 
 impl NodeProcesses {
@@ -75,6 +81,8 @@ impl NodeProcesses {
             specs,
             running: Vec::new(),
             waiting: Vec::new(),
+            readers: BTreeMap::new(),
+            reports: Vec::new(),
         })
     }
 
@@ -139,11 +147,27 @@ impl NodeProcesses {
         Ok(restarts)
     }
 
+    /// Returns the panics and assertions of the processes since the last call.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read.
+    pub(crate) fn take_reports(&mut self) -> io::Result<Vec<Report>> {
+        let mut reports = std::mem::take(&mut self.reports);
+        for reader in self.readers.values_mut() {
+            reports.extend(reader.read()?);
+        }
+        Ok(reports)
+    }
+
     fn start_process(&mut self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {
         // Taking the arguments leaves none for a restart.
         let first_start_args = std::mem::take(&mut self.specs[spec_index].first_start_args);
         let mut spec = self.specs[spec_index].clone();
         spec.command.extend(first_start_args);
+        let assertions = format!("{}.assertions-{spec_index}.jsonl", data_dir(self.host));
+        spec.env
+            .entry(ASSERTIONS_VARIABLE.to_owned())
+            .or_insert_with(|| assertions.clone());
 
         let to_error = |error: io::Error| match error.kind() {
             io::ErrorKind::NotFound => NodeProcessError::NotInstalled {
@@ -156,7 +180,15 @@ impl NodeProcesses {
             },
         };
 
-        let output = File::create(log_path(&self.data_dir, spec_index)).map_err(to_error)?;
+        // The new process replaces the files of the previous one.
+        if let Some(previous) = self.readers.get_mut(&spec_index) {
+            self.reports.extend(previous.read().map_err(to_error)?);
+        }
+        let log = log_path(&self.data_dir, spec_index);
+        let output = File::create(&log).map_err(to_error)?;
+        let reader = ReportReader::new(&spec.command[0], &log, Path::new(&assertions)).map_err(to_error)?;
+        self.readers.insert(spec_index, reader);
+
         let spawned = networks.run_in_namespace(self.host, || spawn(&spec, &self.data_dir, output));
         spawned.flatten().map_err(to_error)
     }

@@ -6,6 +6,7 @@ use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
 use super::node_processes::NodeProcesses;
 use super::packet_router::PacketRouter;
+use super::process_reports::TimedReport;
 use nix::sys::signal::Signal;
 use schism_faults::active_faults::{FaultTransition, ProcessState};
 use schism_run::clients::ClusterSimulation;
@@ -48,6 +49,8 @@ pub(crate) struct RunDriver<'a> {
     pub router: Arc<PacketRouter>,
     /// The nodes, starting with `n1`.
     pub nodes: RefCell<Vec<NodeProcesses>>,
+    /// Their panics and assertions so far, in order.
+    pub reports: RefCell<Vec<TimedReport>>,
     /// The monitor of the nodes' status.
     pub monitor: RoleMonitor,
     /// The operator, which sets the nodes up.
@@ -203,7 +206,7 @@ impl RunDriver<'_> {
         }
     }
 
-    /// Starts the processes that are due and checks that all are still running.
+    /// Starts the processes that are due, checks that all are still running, and collects their reports.
     ///
     /// # Errors
     /// Returns an error if a process cannot be started or has exited unexpectedly.
@@ -225,6 +228,12 @@ impl RunDriver<'_> {
                     self.sim_state.recorder().record(host, EventKind::Start);
                 }
                 Ok(false) => {}
+            }
+
+            let unreadable = |error| RealRunError::Harness(format!("cannot read the output of {host}: {error}"));
+            for report in node.take_reports().map_err(unreadable)? {
+                let time = self.sim_state.recorder().scenario_time();
+                self.reports.borrow_mut().push(TimedReport { host, time, report });
             }
         }
         Ok(())

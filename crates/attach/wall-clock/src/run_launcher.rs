@@ -3,6 +3,7 @@
 use super::error::RealRunError;
 use super::overload;
 use super::packet_router::DeliveryLag;
+use super::process_reports::add_reports;
 use super::running_store::RunningStore;
 use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
@@ -13,7 +14,8 @@ use schism_faults::schedule::{FaultSubject, IneffectiveFault, Origin};
 use schism_models::workloads::restore_values;
 use schism_run::verdict::checks::check_run;
 use schism_run::{
-    CompletedRun, ErrorClass, InconclusiveReason, RunError, RunOptions, RunTarget, UnmetRequirement, progress,
+    CompletedRun, ErrorClass, InconclusiveReason, PropertyStatus, RunError, RunOptions, RunTarget, UnmetRequirement,
+    progress,
 };
 use schism_scenario::{RunSettings, RunSpec};
 use schism_service::run_target_for_service;
@@ -74,6 +76,25 @@ pub(crate) fn run_on_real_processes(
     check_output(output, run_spec, store, options)
 }
 
+/// Tries to make the machine's files read-only in new namespaces, as a run does.
+///
+/// # Errors
+/// Returns the error with which a run would end.
+pub fn check_protection() -> Result<(), RunError> {
+    let harness_error = |error: io::Error| RealRunError::Harness(error.to_string());
+    let program = std::env::current_exe().map_err(harness_error)?;
+    let with_user_namespace = true;
+    let mut probe = sandboxed_command(&program, supervisor::PROBE_SUBCOMMAND, with_user_namespace);
+    let output = probe.output().map_err(harness_error)?;
+    if output.status.success() && output.stdout.is_empty() {
+        return Ok(());
+    }
+
+    let printed = [output.stdout, output.stderr].concat();
+    let cause = io::Error::other(String::from_utf8_lossy(&printed).trim().to_owned());
+    Err(RealRunError::Protection(cause).into())
+}
+
 /// Applies the checks of a simulated run to the supervisor's `output`, allowing for an overloaded machine.
 fn check_output(
     mut output: SupervisorOutput,
@@ -99,7 +120,7 @@ fn check_output(
     let skipped_faults = describe_skipped(run_spec, &unsupported);
     let message_faults: Vec<MessageFault> =
         serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
-    let sim_output = SimOutput {
+    let mut sim_output = SimOutput {
         trace,
         schedule: plan.spec.schedule.clone(),
         message_faults,
@@ -108,6 +129,7 @@ fn check_output(
         bytes_between_nodes: output.bytes_between_nodes,
         ..SimOutput::default()
     };
+    add_reports(&mut sim_output, output.reports)?;
 
     if let Some(workload) = store.spec.json_workload() {
         restore_values(&*workload, run_spec.seed, &mut output.history);
@@ -123,6 +145,11 @@ fn check_output(
         options,
     )?;
     run.outcome.system_version = Some(output.version);
+    // Only its parent or a tracer learns how a process has ended.
+    if let Some(status @ PropertyStatus::Held { .. }) = run.outcome.properties.0.get_mut(&CheckName::Panic) {
+        let reason = "no node exited or printed a Rust panic, but only the simulator sees a child process crash";
+        *status = PropertyStatus::NotObservable { reason: reason.into() };
+    }
     for message in output.restart_failures {
         run.add_inconclusive_reason(InconclusiveReason::new(
             UnmetRequirement::Evidence(CheckName::Liveness),

@@ -8,6 +8,7 @@ use super::network_namespaces::NetworkNamespaces;
 use super::node_mounts::{DATA_ROOT, create_host_dirs, find_software, protect_machine};
 use super::node_processes::{NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
+use super::process_reports::TimedReport;
 use super::real_hosts::RealHosts;
 use super::run_driver::RunDriver;
 use super::running_store::RunningStore;
@@ -42,6 +43,8 @@ use std::sync::Arc;
 
 /// The hidden subcommand that runs the supervisor.
 pub(crate) const SUBCOMMAND: &str = "real-supervisor";
+/// The hidden subcommand that only protects the machine's files, as the supervisor does.
+pub(crate) const PROBE_SUBCOMMAND: &str = "real-probe";
 
 /// The description of a run, which is sent to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,6 +76,8 @@ pub(crate) struct SupervisorOutput {
     pub schedule: String,
     /// The faults that could not take effect.
     pub ineffective: Vec<IneffectiveFault>,
+    /// The panics and assertions of the nodes.
+    pub reports: Vec<TimedReport>,
     /// What the clients have observed apart from the history.
     pub clients: ClientReport,
     /// The time at which the run ended.
@@ -111,6 +116,22 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
     io::stdout().lock().flush()
 }
 
+/// Protects the machine's files, and writes the error to standard output if that fails.
+///
+/// # Errors
+/// Returns an error if this process does not have its own namespaces, or if standard output fails.
+pub(crate) fn run_probe_process() -> io::Result<()> {
+    // If root typed the subcommand, it would otherwise change the mounts of the machine itself.
+    if std::process::id() != 1 {
+        return Err(io::Error::other("this subcommand is internal; use `doctor real`"));
+    }
+
+    match protect_machine() {
+        Ok(()) => Ok(()),
+        Err(error) => writeln!(io::stdout(), "{error}"),
+    }
+}
+
 fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
     let spec = SystemSpec::load(&request.system).map_err(|error| RealRunError::Harness(error.to_plain_text()))?;
     let plan = plan_run(&spec, &request.run);
@@ -138,6 +159,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
         events: sim_state.recorder().take_trace().events,
         message_faults: serde_json::to_string(&sim_state.network().take_message_faults()).expect("they are plain data"),
         schedule: serde_json::to_string(&schedule).expect("it is plain data"),
+        reports: driver.reports.take(),
         ineffective: sim_state.ineffective_faults(),
         bytes_between_nodes: sim_state.network().bytes_between_nodes(),
         scheduling_delay: sampler.finish(),
@@ -180,11 +202,7 @@ async fn set_up<'a>(
     spawn_router_thread(router.clone());
 
     // The router has opened its devices, and no program of the system file has started yet.
-    protect_machine().map_err(|error| {
-        RealRunError::Harness(format!(
-            "cannot make the machine's files read-only, which needs Linux 5.12: {error}"
-        ))
-    })?;
+    protect_machine().map_err(RealRunError::Protection)?;
     mount_hosts_file(topology).map_err(|error| RealRunError::Harness(format!("cannot replace /etc/hosts: {error}")))?;
     let software = find_software(&needed_paths(spec));
 
@@ -215,6 +233,7 @@ async fn set_up<'a>(
         networks,
         router,
         nodes: RefCell::new(nodes),
+        reports: RefCell::default(),
         monitor,
         operator,
     };

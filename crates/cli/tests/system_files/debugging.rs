@@ -33,7 +33,7 @@ script = [
 ]
 "#;
 
-fn write_store(faults: &str) -> TempDir {
+pub(super) fn write_store(faults: &str) -> TempDir {
     let scenario = SCENARIO.replace("faults = []", &format!("faults = [{faults}]"));
     write_files(&[
         ("listed.toml", &scenario),

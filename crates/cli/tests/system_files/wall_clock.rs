@@ -5,7 +5,7 @@
 mod adapter_protocol;
 
 use crate::exit;
-use crate::{assert_prints, command, write_files};
+use crate::{assert_prints, command, edit, write_files};
 use serde_json::Value;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
@@ -135,6 +135,52 @@ fn adapter_cannot_change_the_files_of_the_project() {
         protocol = { kind = "adapter", command = ["rm", "partition.toml"] }
     "#;
     assert_refused("mine.toml", system, exit::HARNESS, "Read-only file system");
+}
+
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn panics_and_assertions_fail_the_run() {
+    let dir = crate::debugging::write_store("");
+    edit(&dir, "listed.toml", "duration_ms = 3000", "duration_ms = 300");
+    for time in ["500", "550", "1500", "2500"] {
+        let earlier = time.strip_suffix('0').unwrap();
+        edit(&dir, "listed.toml", &format!("= {time},"), &format!("= {earlier},"));
+    }
+    edit(&dir, "store.toml", "server.py", "{dir}/server.py");
+
+    let real = "real listed.toml --system store.toml";
+    let correct = assert_prints(&dir, real, exit::OK, "covered a key is present");
+    assert!(
+        correct.contains("only the simulator sees a child process crash"),
+        "{correct}"
+    );
+
+    let failed = "`the value is not 7` is false on n1";
+    assert_prints(&dir, &format!("{real} --set bug=assertion"), exit::VIOLATION, failed);
+
+    let panic = r#"print("thread 'log' (7) panicked at src/log.rs:1:1:\nno space", "#;
+    edit(&dir, "server.py", r#"print("stored", "#, panic);
+    assert_prints(&dir, real, exit::VIOLATION, "src/log.rs:1:1: no space");
+}
+
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn doctor_tries_the_read_only_mounts() {
+    /// Runs its arguments with a seccomp filter under which mount_setattr(2) fails with `ENOSYS`, as before Linux 5.12.
+    const OLD_KERNEL: &str = "
+import ctypes, os, struct, sys
+code = [(0x20, 0, 0, 0), (0x15, 0, 1, 442), (6, 0, 0, 0x0005_0026), (6, 0, 0, 0x7FFF_0000)]
+program = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *line) for line in code))
+prctl, NO_NEW_PRIVS, SECCOMP = ctypes.CDLL(None).prctl, 38, 22
+assert prctl(NO_NEW_PRIVS, 1, 0, 0, 0) == 0
+assert prctl(SECCOMP, 2, struct.pack('HP', len(code), ctypes.addressof(program))) == 0
+os.execv(sys.argv[1], sys.argv[1:])";
+
+    assert_prints(&write_files(&[]), "doctor real", exit::OK, "ok /dev/net/tun");
+
+    let arguments = ["-c", OLD_KERNEL, env!("CARGO_BIN_EXE_schism"), "doctor", "real"];
+    let output = Command::new("python3").args(arguments).output().unwrap();
+    assert_fails(&output, exit::HARNESS, "Linux 5.12: Function not implemented");
 }
 
 /// The history is checked in another process than that of the clients.

@@ -18,6 +18,9 @@ pub enum RealCommands {
     /// Supervise a run on real processes (internal)
     #[command(hide = true, name = supervisor::SUBCOMMAND)]
     Supervisor,
+    /// Try to make the files read-only in a new mount namespace (internal)
+    #[command(hide = true, name = supervisor::PROBE_SUBCOMMAND)]
+    Probe,
 }
 
 impl CliExtension for RealCommands {
@@ -27,6 +30,10 @@ impl CliExtension for RealCommands {
             RealCommands::Real(ArgsOrSubcommand::Subcommand(RealSubcommand::Compare(compare))) => compare.run(terminal),
             RealCommands::Supervisor => {
                 supervisor::run_supervisor_process()?;
+                Ok(CommandStatus::Expected)
+            }
+            RealCommands::Probe => {
+                supervisor::run_probe_process()?;
                 Ok(CommandStatus::Expected)
             }
         }
