@@ -23,6 +23,11 @@ data, cache = {}, {}
 def execute(body):
     if body['type'] == 'read':
         return {'type': 'read_ok', 'value': data.get(body['key'])}
+    if body['type'] == 'cas':
+        if data.get(body['key']) != body['from']:
+            return {'type': 'error', 'code': 22, 'found': data.get(body['key'])}
+        data[body['key']] = body['to']
+        return {'type': 'cas_ok'}
     if MODE != 'drops-writes' or body['value'] % 2 == 0 or body['value'] > 1000:
         data[body['key']] = body['value']
     return {'type': 'write_ok'}
@@ -46,6 +51,7 @@ def serve(message):
 
 node.on('read')(serve)
 node.on('write')(serve)
+node.on('cas')(serve)
 node.on('forward')(lambda message: node.reply(message, type='done', response=execute(message['body']['request'])))
 
 @node.on_init
@@ -57,7 +63,12 @@ node.run()";
 
 fn run_store(mode: &str) -> CompletedRun {
     let (_dir, command) = write_python_program(&format!("MODE = '{mode}'{STORE}"));
-    run_program(SCENARIO, &command, NodeService::LinKv, 0).unwrap()
+    // Without a restart, only a cas tells a dropped write from a cached read.
+    let scenario = match mode {
+        "drops-writes" => SCENARIO.replace("cas = 0", "cas = 2"),
+        _ => SCENARIO.to_owned(),
+    };
+    run_program(&scenario, &command, NodeService::LinKv, 0).unwrap()
 }
 
 fn status(run: &CompletedRun, check: CheckName) -> &'static str {

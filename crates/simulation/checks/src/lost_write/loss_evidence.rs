@@ -2,10 +2,10 @@
 //!
 //! A cas that replaces an older value proves the loss. A read proves it only if it shows the state on which later writes
 //! build, which a lagging replica or a cache does not. So the read must be *fresh*, and either come from the *primary*, or
-//! have a fresh counterpart at every node that serves clients. Only reads from before the key is known to have been
-//! overwritten count.
+//! have a fresh counterpart at every node that serves clients. A read at a node that has *taken over* need not be fresh,
+//! unless that node may have cached the old value. Only reads from before the key is known to have been overwritten count.
 
-use super::value_lineage::{ValueFamilies, effective_end, may_write};
+use super::value_lineage::ValueFamilies;
 use crate::Violation;
 use crate::forwarding::is_handled_alone;
 use crate::history::{History, Operation};
@@ -27,8 +27,6 @@ pub struct LossEvidence<'a> {
     applied: BTreeMap<(RequestId, HostId), ScenarioTime>,
     starts: Vec<(HostId, ScenarioTime)>,
     first_fault: ScenarioTime,
-    /// Whether any read has missed a write that was seen later.
-    has_stale_reads: bool,
 }
 
 /// A write that is never seen again.
@@ -76,7 +74,6 @@ impl<'a> LossEvidence<'a> {
         }
 
         LossEvidence {
-            has_stale_reads: by_key.values().any(|on_key| has_stale_read(on_key)),
             serving_nodes: history.operations.iter().filter_map(responder).collect(),
             by_key,
             tenures,
@@ -103,10 +100,15 @@ impl<'a> LossEvidence<'a> {
             }
 
             let is_fresh = self.is_fresh(node, miss, &missing);
+            if is_fresh && self.is_primary(node, miss, &missing) {
+                return true;
+            }
             if is_fresh {
                 lacking_nodes.insert(node);
             }
-            if self.has_taken_over(node, miss, &missing) || is_fresh && self.is_primary(node, miss, &missing) {
+
+            let may_be_cached = !is_fresh && self.has_served_old_value(node, miss, &missing);
+            if !may_be_cached && self.has_taken_over(node, miss, &missing) {
                 return true;
             }
         }
@@ -173,18 +175,21 @@ impl<'a> LossEvidence<'a> {
         !self.applied.is_empty() && applied_at.is_none_or(|time| *time > missing.overwritten_at)
     }
 
-    /// Returns `true` if no cache explains that `read` has missed the write at `node`.
+    /// Returns `true` if no cache explains that `read` has missed the write at `node`. The responses cannot show that,
+    /// because a node that drops a write and one that serves an older copy until the next write give the same ones.
     fn is_fresh(&self, node: HostId, read: &Operation, missing: &MissingWrite) -> bool {
         let write = missing.write;
         let is_restart = |&(host, time): &(HostId, ScenarioTime)| host == node && write.end < time && time <= read.end;
-        if self.starts.iter().any(is_restart) || self.has_not_applied(node, missing) {
-            return true;
-        }
+        self.starts.iter().any(is_restart) || self.has_not_applied(node, missing)
+    }
 
-        let may_have_filled_cache = |earlier: &&Operation| {
-            !earlier.is_update() && earlier.start <= write.end && earlier.observed_value() == read.observed_value()
-        };
-        !self.has_stale_reads && !self.by_key[&write.key()].iter().any(may_have_filled_cache)
+    /// Returns `true` if `node` had already returned the value of `read` to a client before the write.
+    fn has_served_old_value(&self, node: HostId, read: &Operation, missing: &MissingWrite) -> bool {
+        let write = missing.write;
+        self.by_key[&write.key()].iter().any(|earlier| {
+            let is_earlier_read = !earlier.is_update() && earlier.start <= write.end;
+            is_earlier_read && responder(earlier) == Some(node) && earlier.observed_value() == read.observed_value()
+        })
     }
 
     /// Returns `true` if `node` has replaced the node of the write, and accepts writes without having it.
@@ -241,33 +246,4 @@ fn responder(operation: &Operation) -> Option<HostId> {
 /// Returns whether the node of `tenure` may have acknowledged `operation` in it.
 fn is_served_in(operation: &Operation, tenure: &LeaderTenure) -> bool {
     responder(operation) == Some(tenure.node) && operation.start <= tenure.until && operation.end >= tenure.from
-}
-
-/// Returns `true` if a read of one key returned a value that a write had replaced, and that write was seen later.
-fn has_stale_read(on_key: &[&Operation]) -> bool {
-    let mut written_at = BTreeMap::new();
-    let mut last_seen = BTreeMap::new();
-    for &operation in on_key {
-        if may_write(operation)
-            && let Some(value) = operation.op.written_value()
-        {
-            written_at.insert(value, effective_end(operation));
-        }
-        if let Some(Some(value)) = operation.observed_value() {
-            last_seen.insert(value, operation.start);
-        }
-    }
-
-    let is_missed_and_seen_later = |write: &Operation| {
-        let Some(&seen_at) = write.op.written_value().and_then(|value| last_seen.get(&value)) else {
-            return false;
-        };
-        let first_later = on_key.partition_point(|other| other.start <= write.end);
-        let between = on_key[first_later..].iter().take_while(|other| other.start < seen_at);
-        let mut values = between.filter_map(|other| other.observed_value().flatten());
-        values.any(|value| written_at.get(&value).is_some_and(|time| *time < write.start))
-    };
-    on_key
-        .iter()
-        .any(|write| write.is_acknowledged_write() && is_missed_and_seen_later(write))
 }

@@ -362,20 +362,28 @@ fn read_at_a_replica_that_may_lag_proves_no_loss() {
         !then(&[(N2, put_to_other_key()), (N2, get(Some(17)))]),
         "each node accepts writes"
     );
-    assert!(then(&[(N1, get(Some(17)))]), "n1 lacks the write too");
     assert!(then(&[(N2, cas(Some(17), 30))]), "a write builds on the old value");
 }
 
 #[test]
 fn read_that_a_cache_may_have_served_proves_a_loss_only_after_a_restart() {
-    let cached = [(N1, put(17)), (N1, get(Some(17))), (N1, put(21)), (N1, get(Some(17)))];
-    assert!(!is_proved(&cached, &[]));
-    assert!(is_proved(&cached, &[(28, 1, EventKind::Start)]));
-
-    let earlier_stale_read = [(N1, put(1)), (N1, put(2)), (N1, get(Some(1))), (N1, get(Some(2)))];
     let missing = [(N1, put(17)), (N1, put(21)), (N1, get(Some(17)))];
-    assert!(is_proved(&missing, &[]));
-    assert!(!is_proved(&[&earlier_stale_read[..], &missing].concat(), &[]));
+    assert!(!is_proved(&missing, &[]));
+    assert!(!is_proved(&missing, &[(0, 1, leader(1)), (100, 1, EventKind::Crash)]));
+    assert!(is_proved(&missing, &[(18, 1, EventKind::Start)]));
+}
+
+#[test]
+fn new_leader_may_have_cached_the_old_value_as_a_follower() {
+    let roles = [(0, 1, leader(1)), (28, 2, leader(2)), (100, 1, EventKind::Crash)];
+    let after_read_at = |node| {
+        let before = [(N1, put(17)), (node, get(Some(17))), (N1, put(21))];
+        let after = [(N2, put_to_other_key()), (N2, get(Some(17)))];
+        is_proved(&[&before[..], &after].concat(), &roles)
+    };
+
+    assert!(after_read_at(N1));
+    assert!(!after_read_at(N2));
 }
 
 #[test]
