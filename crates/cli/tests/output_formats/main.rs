@@ -7,6 +7,9 @@
 
 mod outputs;
 mod parsers;
+#[path = "../class/server.rs"]
+#[allow(dead_code, reason = "the tests of a class use the rest")]
+mod server;
 #[path = "../cli/test_dir.rs"]
 mod test_dir;
 

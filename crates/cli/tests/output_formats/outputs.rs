@@ -1,8 +1,10 @@
 //! Passes a text to each command that writes it out again. To cover a new output, add it here.
 
 use crate::parsers::{self, Parsed};
+use crate::server::Server;
 use crate::test_dir::{CommandOutput, TestDir};
 use rayon::prelude::*;
+use schism_checks::history::text_escaping::needs_escaping;
 use serde_json::{Value, json};
 
 /// A scenario without a title, whose runs are short.
@@ -52,7 +54,7 @@ impl Output {
 
 /// Returns the outputs of all commands for `text`, always in the same order.
 pub(crate) fn write_outputs(text: &str) -> Vec<Output> {
-    let groups: [fn(&str) -> Vec<Output>; 7] = [run, sweep, history, course, lesson, grades, slides];
+    let groups: [fn(&str) -> Vec<Output>; 9] = [run, sweep, partitions, history, course, lesson, grades, slides, votes];
     groups.par_iter().flat_map_iter(|group| group(text)).collect()
 }
 
@@ -177,6 +179,23 @@ fn sweep(text: &str) -> Vec<Output> {
             parsers::shell_command,
             command.clone(),
             &[system, path],
+        ),
+    ]
+}
+
+fn partitions(text: &str) -> Vec<Output> {
+    let FailingRun { dir, path, .. } = &FailingRun::new(text);
+    let fixed = "partitions --nodes 2 --systems dual-primary --sim fast --jobs 1 --format json --html grid.html";
+    let grid = schism(dir, fixed, &[path]).last();
+    let command = grid["rows"][0]["cells"][0]["replay"].as_str().unwrap();
+
+    vec![
+        Output::new("partitions --html", parsers::html, dir.read("grid.html"), &[command]),
+        Output::new(
+            "the command of partitions",
+            parsers::shell_command,
+            command.to_owned(),
+            &[path],
         ),
     ]
 }
@@ -317,4 +336,35 @@ fn slides(text: &str) -> Vec<Output> {
         Output::new("present", parsers::terminal, printed, &[]),
         Output::new("present --html", parsers::html, dir.read("slides.html"), &[&title]),
     ]
+}
+
+fn votes(text: &str) -> Vec<Output> {
+    // In a slide's text, braces enclose the name of a fact. A choice and a student's name must also be short.
+    let prompt = text.replace(['{', '}'], "");
+    let shorten = |text: &str, length: usize| text.chars().take(length).chain(['z']).collect::<String>();
+    let choice = shorten(&prompt, 59);
+    let name = shorten(&text.replace(needs_escaping, ""), 15);
+
+    let question = json!({"prompt": prompt, "choices": [choice, "other"], "answer": "other"});
+    let deck = json!({
+        "version": 1,
+        "title": "One question",
+        "scenario": "seat-14c",
+        "seed": 1,
+        "runs": {},
+        "slides": [{"question": question, "show": [], "text": "One sentence"}],
+    });
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("slides.toml"), toml::to_string(&deck).unwrap()).unwrap();
+
+    let server = Server::present(&dir);
+    let phone = server.join(&name);
+    server.show(1, "question");
+    assert_eq!(phone.vote(1, 0), 200);
+    vec![Output::new(
+        "votes.csv",
+        parsers::csv,
+        server.csv(),
+        &[&name, &prompt, &choice],
+    )]
 }
