@@ -45,23 +45,6 @@ pub(crate) fn single_site_scenario(nodes: u16, test: &str) -> Result<Scenario, S
     Scenario::parse("nodes", &text)
 }
 
-/// Returns the keys of `scenario` that a scripted test would ignore.
-pub(crate) fn unused_keys(scenario: &Scenario) -> Vec<&'static str> {
-    let keys = [
-        ("workload", scenario.workload != WorkloadConfig::default()),
-        ("faults", !scenario.faults.is_empty()),
-        ("nemesis", scenario.nemesis.is_some()),
-        ("swarm", scenario.swarm.is_some()),
-        ("enumerate", scenario.enumerate.is_some()),
-        ("coverage", !scenario.coverage.is_empty()),
-        ("required_leader", scenario.required_leader.is_some()),
-        ("expect", !scenario.settings.expect.is_empty()),
-    ];
-    keys.into_iter()
-        .filter_map(|(key, is_set)| is_set.then_some(key))
-        .collect()
-}
-
 /// Returns a scenario with `settings`, but without faults and expectations. A scripted test ignores its workload.
 pub(crate) fn without_faults(settings: &RunSettings) -> Scenario {
     let settings = RunSettings {

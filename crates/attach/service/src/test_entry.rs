@@ -144,7 +144,7 @@ impl TestSettings {
 
         if self.is_scripted {
             let scenario = input.into_scenario(self.scenario)?;
-            let unused_keys = scripted_run::unused_keys(&scenario);
+            let unused_keys = scenario.dropped_fields(schism_scenario::ScenarioDriver::ScriptedTest);
             // A built-in scenario only lends its sites, because the user cannot edit it.
             if !is_built_in && !unused_keys.is_empty() {
                 return Err(TestFailure::Harness(format!(

@@ -91,6 +91,20 @@ fn enumeration_passes_only_with_all_of_its_schedules() {
 }
 
 #[test]
+fn enumeration_drops_fields_only_of_an_unchanged_built_in_scenario() {
+    let dir = TestDir::new();
+    let original = include_str!("../../../../sims/small-cluster.toml");
+    let run = "run copy.toml --enumerate phases=1,links=partitions --seed 1";
+
+    dir.write("copy.toml", &format!("coverage = ['leader_crashed']\n{original}"));
+    assert_mentions(&dir.run_expecting(exit::BAD_INPUT, run).err, "`coverage`");
+
+    // This one has bounds on availability.
+    dir.write("copy.toml", include_str!("../../../../sims/split-brain.toml"));
+    dir.run_expecting(exit::OK, &format!("{run} --sim fast"));
+}
+
+#[test]
 fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");

@@ -46,8 +46,8 @@ pub use display_names::DisplayNames;
 pub use expectations::{AvailabilityBound, ExpectedSafety, KnownFailure, SweepTolerance, SystemExpectation};
 pub use fault_assumptions::FaultAssumptions;
 pub use file::{
-    NemesisOverrideError, RunInput, ScenarioError, TomlDocument, normalize_line_endings, number_or_table,
-    override_nemesis,
+    NemesisOverrideError, RunInput, ScenarioDriver, ScenarioError, TomlDocument, normalize_line_endings,
+    number_or_table, override_nemesis,
 };
 pub use generate::{
     DeclaredSystem, Generator, Measurement, MeasurementRun, Setting, SettingCoverage, SwarmConfig, SystemProfile,

@@ -5,7 +5,7 @@ use clap::Args;
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::nemesis::Nemesis;
 use schism_faults::pattern::FaultPattern;
-use schism_scenario::{RunInput, Scenario, find_built_in};
+use schism_scenario::{RunInput, Scenario, ScenarioDriver, find_built_in};
 
 /// The `--random-sequences` and `--enumerate` options.
 #[derive(Args, Clone)]
@@ -77,21 +77,13 @@ impl FaultArgs {
 /// Returns an error if the user's `scenario` asks for more than faults, and an enumeration would not test it.
 fn ensure_nothing_is_dropped(scenario: &Scenario) -> Result<(), CliError> {
     let name = &scenario.settings.name;
-    if find_built_in(name).is_some() {
+    // An edited copy may keep the name.
+    if find_built_in(name).as_ref() == Some(scenario) {
         return Ok(());
     }
 
-    let mut expectations = scenario.settings.expect.values();
-    let has_bounds = expectations.any(|expectation| !expectation.availability.is_empty());
-    let fields = [
-        ("coverage", !scenario.coverage.is_empty()),
-        ("required_leader", scenario.required_leader.is_some()),
-        ("script", !scenario.workload.script.is_empty()),
-        ("sale", scenario.workload.sale),
-        ("availability", has_bounds),
-    ];
-    match fields.into_iter().find(|(_, is_set)| *is_set) {
-        Some((field, _)) => Err(CliError::input(format!(
+    match scenario.dropped_fields(ScenarioDriver::EnumerateOption).first() {
+        Some(field) => Err(CliError::input(format!(
             "cannot enumerate {name}: an enumeration would not test its `{field}`; remove that field"
         ))),
         None => Ok(()),

@@ -15,6 +15,7 @@ mod validation;
 pub use document::{ScenarioError, TomlDocument, normalize_line_endings};
 pub use nemesis_overrides::{NemesisOverrideError, override_nemesis};
 pub use toml_deserializer::number_or_table;
+pub use validation::ScenarioDriver;
 
 use crate::{Recording, RunSettings, Scenario};
 use serde::{Deserialize, Serialize};

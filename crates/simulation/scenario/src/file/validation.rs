@@ -4,7 +4,7 @@ use crate::name_suggestions::allowed_names_help;
 use crate::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use crate::{
     AvailabilityBound, ClientBehaviour, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp,
-    SiteConfig, SwarmConfig, SystemExpectation, TimingConfig, size_limits,
+    SiteConfig, SwarmConfig, SystemExpectation, TimingConfig, WorkloadConfig, size_limits,
 };
 use schism_faults::nemesis::Nemesis;
 use schism_faults::schedule::{Fault, Target};
@@ -114,12 +114,65 @@ fn validate_percentage(path: Vec<PathSegment>, percent: u64) -> ValidationResult
 
 impl ValidationError {
     fn without_location(self, scenario: &str) -> ScenarioError {
-        let field: Vec<String> = self.path.iter().map(PathSegment::to_string).collect();
-        ScenarioError::without_location(scenario, format!("`{}`: {}", field.join("."), self.problem), self.help)
+        ScenarioError::without_location(
+            scenario,
+            format!("`{}`: {}", join_path(&self.path), self.problem),
+            self.help,
+        )
     }
 }
 
+fn join_path(path: &[PathSegment]) -> String {
+    let segments: Vec<String> = path.iter().map(PathSegment::to_string).collect();
+    segments.join(".")
+}
+
+/// A way to run a scenario that makes its own faults and operations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScenarioDriver {
+    /// The scenario's field `enumerate`.
+    EnumerateField,
+    /// The option `--enumerate`, with which the user asks to replace the listed faults.
+    EnumerateOption,
+    /// The code of a scripted test.
+    ScriptedTest,
+}
+
 impl Scenario {
+    /// Returns the fields that are set, but that `driver` would not test.
+    pub fn dropped_fields(&self, driver: ScenarioDriver) -> Vec<String> {
+        self.dropped_paths(driver).iter().map(|path| join_path(path)).collect()
+    }
+
+    fn dropped_paths(&self, driver: ScenarioDriver) -> Vec<Vec<PathSegment>> {
+        let has_own_faults = !self.faults.is_empty() && driver != ScenarioDriver::EnumerateOption;
+        let mut fields = vec![
+            (path!["faults"], has_own_faults),
+            (path!["coverage"], !self.coverage.is_empty()),
+            (path!["required_leader"], self.required_leader.is_some()),
+        ];
+
+        if driver == ScenarioDriver::ScriptedTest {
+            fields.extend([
+                (path!["workload"], self.workload != WorkloadConfig::default()),
+                (path!["nemesis"], self.nemesis.is_some()),
+                (path!["swarm"], self.swarm.is_some()),
+                (path!["enumerate"], self.enumerate.is_some()),
+                (path!["expect"], !self.settings.expect.is_empty()),
+            ]);
+        } else {
+            fields.push((path!["workload", "script"], !self.workload.script.is_empty()));
+            fields.push((path!["workload", "sale"], self.workload.sale));
+            for (system, expectation) in &self.settings.expect {
+                let has_bounds = !expectation.availability.is_empty();
+                fields.push((path!["expect", system.clone(), "availability"], has_bounds));
+            }
+        }
+
+        let set_fields = fields.into_iter().filter_map(|(path, is_set)| is_set.then_some(path));
+        set_fields.collect()
+    }
+
     /// Validates a scenario that was created or modified in memory.
     ///
     /// # Errors
@@ -211,19 +264,11 @@ fn validate_enumeration(scenario: &Scenario) -> ValidationResult {
         return Ok(());
     }
 
-    let mut requests = vec![
-        (path!["faults"], !scenario.faults.is_empty()),
-        (path!["coverage"], !scenario.coverage.is_empty()),
-        (path!["required_leader"], scenario.required_leader.is_some()),
-        (path!["workload", "script"], !scenario.workload.script.is_empty()),
-        (path!["workload", "sale"], scenario.workload.sale),
-    ];
-    for (system, expectation) in &scenario.settings.expect {
-        let has_bounds = !expectation.availability.is_empty();
-        requests.push((path!["expect", system.clone(), "availability"], has_bounds));
-    }
-
-    let Some((path, _)) = requests.into_iter().find(|(_, is_set)| *is_set) else {
+    let Some(path) = scenario
+        .dropped_paths(ScenarioDriver::EnumerateField)
+        .into_iter()
+        .next()
+    else {
         return Ok(());
     };
     let field = path.last().expect("a path has a segment");
