@@ -67,7 +67,7 @@ impl TestTarget for System {
             ..System::instantiate(self, settings)
         };
         let mut settings = settings.clone();
-        self.add_expectation(&mut settings);
+        self.add_expectation(&mut settings)?;
         Ok(TestInstance {
             target,
             driver: None,

@@ -8,7 +8,7 @@ use schism_models::workloads::{JsonWorkload, NamedWorkload};
 use schism_run::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, RoleNames, SystemCapabilities, SystemProperties,
 };
-use schism_scenario::{FaultAssumptions, KnownFailure, RunSettings, SystemExpectation};
+use schism_scenario::{FaultAssumptions, KnownFailure, SystemExpectation};
 use schism_service::{ClusterLayout, Consistency, NodeSelection, PlaceholderDefinitions, Program};
 use schism_sim::host::operator_commands::ADD_MEMBER;
 use schism_trace::HostId;
@@ -302,13 +302,6 @@ impl SystemSpec {
                 .election_timeout
                 .max(self.protocol.lock_session().map(|session| session / 4)),
             max_round_trip: None,
-        }
-    }
-
-    /// Adds the result that this system expects of itself to `settings`.
-    pub fn add_expectation(&self, settings: &mut RunSettings) {
-        if let Some(expectation) = self.expect.get(&settings.name) {
-            settings.expect.insert(self.name.clone(), expectation.clone());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster, its timing and its configuration: what a scenario and each of its runs have in common.
 
-use crate::{DisplayNames, HostSettings, SystemExpectation};
+use crate::{DisplayNames, HostSettings, ScenarioError, SystemExpectation};
 use schism_faults::schedule::MessageChaos;
 use schism_faults::topology::{SiteSpec, Topology};
 use schism_sim::sim::SimulatorKind;
@@ -222,6 +222,26 @@ impl RunSettings {
     /// Returns the simulator to run on. The default is turmoil.
     pub fn simulator(&self) -> SimulatorKind {
         self.sim.unwrap_or(SimulatorKind::Turmoil)
+    }
+
+    /// Adds what the file of `system` expects in this scenario. `own` has its expectations by the name of the scenario.
+    ///
+    /// # Errors
+    /// Returns an error if the scenario expects another result, because one of the two would be ignored.
+    #[doc(hidden)]
+    pub fn add_expectation(
+        &mut self,
+        system: &str,
+        own: &BTreeMap<String, SystemExpectation>,
+    ) -> Result<(), ScenarioError> {
+        let Some(own) = own.get(&self.name) else { return Ok(()) };
+        if *self.expect.entry(system.to_owned()).or_insert_with(|| own.clone()) == *own {
+            return Ok(());
+        }
+
+        let problem = format!("the two files expect different results of `{system}`");
+        let help = "remove the `expect` table of the scenario or of the system file, or change the scenario's `name`";
+        Err(ScenarioError::without_location(&self.name, problem, help.to_owned()))
     }
 
     /// Selects the `fast` simulator unless one is specified. Intended for long sweeps and interactive use.

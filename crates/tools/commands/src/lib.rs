@@ -224,25 +224,6 @@ fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
     PossibleValuesParser::new(<SimulatorKind as strum::VariantNames>::VARIANTS).try_map(|name| name.parse())
 }
 
-/// Checks that the scenario does not contradict what the file of `system` expects of it, which is `own`.
-///
-/// # Errors
-/// Returns an error if both have an expectation and these differ, because one would be ignored.
-pub fn ensure_same_expectation(
-    settings: &schism_scenario::RunSettings,
-    system: &str,
-    own: Option<&schism_scenario::SystemExpectation>,
-) -> Result<(), CliError> {
-    match (settings.expect.get(system), own) {
-        (Some(of_scenario), Some(own)) if of_scenario != own => Err(CliError::Input(format!(
-            "the scenario `{}` and the system file of `{system}` expect different results; remove one of the two \
-             `expect` tables, or change the scenario's `name`",
-            settings.name
-        ))),
-        _ => Ok(()),
-    }
-}
-
 impl SimArg {
     /// Sets the scenario's simulator to the requested one, and returns the scenario. If no simulator was requested,
     /// chooses one that can run all of `systems`. Adds the systems' own expectations, and warns if the scenario's
@@ -256,11 +237,7 @@ impl SimArg {
         for system in systems {
             // A recording already has the expectation that applied to its run.
             if !is_recording {
-                let own = system
-                    .program()
-                    .and_then(|program| program.expectations.get(&settings.name));
-                ensure_same_expectation(settings, system.name(), own)?;
-                system.add_expectation(settings);
+                system.add_expectation(settings)?;
             }
             warn::warn_about_latency(settings, *system);
         }

@@ -30,11 +30,11 @@ pub fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result
     // A kind of fault that one store excludes is excluded for all of them.
     let mut excluded = Vec::new();
     for store in stores {
-        if input.recording().is_none() {
-            let own = store.spec.expect.get(&input.settings().name);
-            schism_commands::ensure_same_expectation(input.settings(), &store.spec.name, own)?;
+        // A recording may already have the expectation that applied to its run.
+        let SystemSpec { name, expect, .. } = &store.spec;
+        if input.recording().is_none() || !input.settings().expect.contains_key(name) {
+            input.settings_mut().add_expectation(name, expect)?;
         }
-        store.spec.add_expectation(input.settings_mut());
         excluded.extend(&store.spec.assumptions.excluded_faults);
     }
 

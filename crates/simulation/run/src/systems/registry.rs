@@ -2,7 +2,7 @@
 
 use super::run_target::RunTarget;
 use crate::systems::{Cluster, Deployment};
-use schism_scenario::{RunSettings, SystemExpectation};
+use schism_scenario::{RunSettings, ScenarioError, SystemExpectation};
 use serde::Serialize;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -181,12 +181,13 @@ impl System {
     }
 
     /// Adds the result that an external program expects of itself to `settings`.
-    pub fn add_expectation(self, settings: &mut RunSettings) {
-        if let Some(expectation) = self
-            .program()
-            .and_then(|program| program.expectations.get(&settings.name))
-        {
-            settings.expect.insert(self.name().to_owned(), expectation.clone());
+    ///
+    /// # Errors
+    /// Returns an error if the scenario expects another result.
+    pub fn add_expectation(self, settings: &mut RunSettings) -> Result<(), ScenarioError> {
+        match self.program() {
+            Some(program) => settings.add_expectation(self.name(), &program.expectations),
+            None => Ok(()),
         }
     }
 
