@@ -68,13 +68,15 @@ fn named_kind_that_no_seed_has_tested_prevents_a_pass() {
 }
 
 #[test]
-fn missed_bound_on_availability_fails_a_run_and_a_sweep() {
+fn missed_bound_on_availability_fails_a_run_a_replay_and_a_sweep() {
     let dir = TestDir::new();
     // The scenario ends with its expectation for `raft`, and cuts west off from the majority.
     for (bound, code) in [("at_most", exit::OK), ("at_least", exit::VIOLATION)] {
         let availability = format!("availability = [{{ site = 'west', {bound} = 0.9 }}]\n");
         dir.write("bounded.toml", &(dir.read("small.toml") + &availability));
-        dir.run_expecting(code, "run bounded.toml");
+        dir.run_expecting(code, &format!("run bounded.toml --out {bound}.toml"));
+        dir.run_expecting(code, &format!("replay {bound}.toml"));
+        dir.run_expecting(code, &format!("replay {bound}.toml {bound}.toml"));
         dir.run_expecting(
             code,
             "sweep bounded.toml --seeds 1 --determinism-samples 0 --out log.jsonl",

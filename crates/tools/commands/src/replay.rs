@@ -13,8 +13,9 @@ use super::{SimArg, SystemArg, load_recording, recorded_system, run_options};
 use crate::report::replay_result::{ReplayEntry, ReplayVerdict, summarize_verdict};
 use clap::Args;
 use schism_checks::Verdict;
+use schism_report::compare::{find_missed_bound, required_availability};
 use schism_report::shell_quote;
-use schism_run::{RunOptions, System, execute, generate};
+use schism_run::{RunOptions, RunOutcome, System, execute, generate};
 use schism_scenario::system_names::starts_programs;
 use schism_scenario::{Recording, RunSpec};
 use schism_trace::rng::seed_range::parse_seed;
@@ -174,7 +175,11 @@ pub(crate) fn replay(
     };
     let output_status = output.write_output(&replayed, &determinism, &reproduction, terminal)?;
 
-    let status = replay_status(replayed.outcome.verdict, &entry);
+    let mut status = replay_status(replayed.outcome.verdict, &entry);
+    if let Some(problem) = find_bound_missed_by_replay(&recording, &replayed.outcome) {
+        terminal.print_note(&format!("not as expected: {problem}"));
+        status = CommandStatus::Violation;
+    }
     let mut recorded_verdict = summarize_verdict(&recording.verdict);
     if is_overridden {
         recorded_verdict += &describe_recorded_run(&recording);
@@ -185,6 +190,18 @@ pub(crate) fn replay(
         is_overridden,
     });
     Ok(output_status.status(status))
+}
+
+/// Describes a bound on availability that the replay of `recording` misses. That of a violation only has to show whether
+/// the violation recurs, and may have lost the operations and faults to which the bounds refer.
+pub(crate) fn find_bound_missed_by_replay(recording: &Recording, outcome: &RunOutcome) -> Option<String> {
+    if recording.verdict.verdict == Verdict::Violation {
+        return None;
+    }
+    find_missed_bound(
+        &required_availability(&recording.spec.settings, &outcome.system),
+        outcome,
+    )
 }
 
 /// Returns the status for the verdict of a replay. Nondeterminism takes precedence over everything but a violation.

@@ -3,7 +3,7 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files::{self, load_trace_for};
-use super::replay::replay_status;
+use super::replay::{find_bound_missed_by_replay, replay_status};
 use super::replay_comparison::Replay;
 use super::terminal::Terminal;
 use super::{hand_over, load_recording, recorded_system};
@@ -12,7 +12,7 @@ use schism_checks::Verdict;
 use schism_report::compare::unmet_expectations;
 use schism_report::recording_file::trace_path;
 use schism_run::{CompletedRun, RunOptions, System};
-use schism_scenario::{ExpectedSafety, is_system_file};
+use schism_scenario::{ExpectedSafety, Recording, is_system_file};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
@@ -45,14 +45,13 @@ pub(crate) fn replay_all(
     for path in paths {
         for file in list_recordings(path)? {
             let entry = match replay_catching_panic(&file, system, options, update) {
-                Ok((mut entry, run)) => {
+                Ok((mut entry, run, status)) => {
                     if update && entry.result == ReplayStatus::Diverged {
                         ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
                         recording_files::save_with_trace(&run, &file)?;
                         entry.updated = true;
                     }
-                    entry.failure = describe_failure(&run);
-                    statuses.push(status_of_replay(&run, &entry));
+                    statuses.push(status);
                     entry
                 }
                 Err(failure) => {
@@ -76,27 +75,25 @@ pub(crate) fn replay_all(
     Ok(worst.unwrap_or(CommandStatus::Expected))
 }
 
-/// Returns the status that a replay of this file alone would have, unless its violation is expected.
-fn status_of_replay(run: &CompletedRun, entry: &ReplayEntry) -> CommandStatus {
-    if is_expected_violation(run) {
-        replay_status(Verdict::Pass, entry)
-    } else {
-        replay_status(run.outcome.verdict, entry)
-    }
-}
-
-/// Explains why `run` does not count as a pass, if it does not.
-fn describe_failure(run: &CompletedRun) -> Option<String> {
+/// Returns the verdict as which the replay `run` counts, and the reason unless that is a pass.
+fn judge(recording: &Recording, run: &CompletedRun) -> (Verdict, Option<String>) {
     let outcome = &run.outcome;
-    match outcome.verdict {
-        Verdict::Pass => None,
-        Verdict::Violation if is_expected_violation(run) => None,
-        Verdict::Violation => Some(format!(
-            "violation: {}",
-            summarize_verdict(&outcome.to_recorded_verdict())
-        )),
-        Verdict::Inconclusive => Some(format!("inconclusive: {}", outcome.inconclusive.join("; "))),
-    }
+    let (verdict, failure) = match outcome.verdict {
+        Verdict::Pass => match find_bound_missed_by_replay(recording, outcome) {
+            Some(problem) => (Verdict::Violation, format!("not as expected: {problem}")),
+            None => return (Verdict::Pass, None),
+        },
+        Verdict::Violation if is_expected_violation(run) => return (Verdict::Pass, None),
+        Verdict::Violation => {
+            let checks = summarize_verdict(&outcome.to_recorded_verdict());
+            (Verdict::Violation, format!("violation: {checks}"))
+        }
+        Verdict::Inconclusive => {
+            let reasons = outcome.inconclusive.join("; ");
+            (Verdict::Inconclusive, format!("inconclusive: {reasons}"))
+        }
+    };
+    (verdict, Some(failure))
 }
 
 /// Returns `true` if the run has a violation, and its scenario says that the system fails in this way.
@@ -154,7 +151,7 @@ fn replay_catching_panic(
     system: Option<System>,
     options: &RunOptions,
     update: bool,
-) -> Result<(ReplayEntry, CompletedRun), CliError> {
+) -> Result<(ReplayEntry, CompletedRun, CommandStatus), CliError> {
     catch_unwind(AssertUnwindSafe(|| replay_file(file, system, options, update)))
         .unwrap_or_else(|_| Err(CliError::Harness("the replay panicked; see the message above".into())))
 }
@@ -165,7 +162,7 @@ fn replay_file(
     system: Option<System>,
     options: &RunOptions,
     update: bool,
-) -> Result<(ReplayEntry, CompletedRun), CliError> {
+) -> Result<(ReplayEntry, CompletedRun, CommandStatus), CliError> {
     let name = file.display().to_string();
     let recording = load_recording(&name)?;
     let system = match system {
@@ -196,8 +193,11 @@ fn replay_file(
         options,
     };
     let (mut entry, replayed) = replay.run()?;
+    let (verdict, failure) = judge(&recording, &replayed);
+    entry.failure = failure;
+    let status = replay_status(verdict, &entry);
     if entry.result == ReplayStatus::Identical {
-        return Ok((entry, replayed));
+        return Ok((entry, replayed, status));
     }
 
     let expected = summarize_verdict(&recording.verdict);
@@ -213,5 +213,5 @@ fn replay_file(
         // In place of the event, report why the trace could not be read.
         entry.first_diverging_event = trace_error;
     }
-    Ok((entry, replayed))
+    Ok((entry, replayed, status))
 }
