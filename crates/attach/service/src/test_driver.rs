@@ -21,7 +21,7 @@ use schism_search::shrink::{TRIAL_CAPTURE, to_trial};
 use schism_search::tally::{Assessment, SearchKind, SeedClass, SeedReport, SeedTally, TallyRule, describe_uncovered};
 use schism_search::test_options::{TestOptions, is_single_seed};
 use schism_search::{CaseSource, CompletedCase, Search, SearchControl};
-use schism_trace::rng::seed_range::{SEED_ENV_VAR, SEEDS_ENV_VAR, SeedRange};
+use schism_trace::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -234,8 +234,7 @@ impl TestDriver {
         let rule = self.tally_rule(&generator, instance, is_single_seed);
 
         // Each seed of an enumeration is one schedule, and a pass needs all of them.
-        let schedule_count = generator.schedule_bound().map_or(0, |bound| bound.count());
-        let default_seeds = SeedRange::with_count(self.settings().seeds.max(schedule_count));
+        let default_seeds = SeedRange::with_count(self.settings().seeds.max(rule.schedules));
         let seeds = self.options.seeds.unwrap_or(default_seeds);
 
         let first_seed = seeds.iter().start;
@@ -253,13 +252,6 @@ impl TestDriver {
 
         let results = self.run_seeds(&cases, seeds, rule);
         self.check_failures(&results, &generator, seeds)?;
-        if seeds.count() < schedule_count && !is_single_seed && !self.settings().allows_inconclusive() {
-            let summary = format!(
-                "only {} of the {schedule_count} enumerated schedules ran; unset {SEEDS_ENV_VAR}",
-                seeds.count()
-            );
-            return Err(TestFailure::Inconclusive { summary, example: None });
-        }
         self.check_evidence(&results)
     }
 
@@ -276,34 +268,32 @@ impl TestDriver {
             tolerance.inconclusive_percent = percent;
         }
 
+        let rule = TallyRule {
+            aborts_are_violations: true,
+            tolerate,
+            bounds: required_availability(self.input.settings(), &self.settings().qualified_name()),
+            repeats_one_seed: is_single_seed,
+            ..TallyRule::default()
+        };
         if is_single_seed {
-            return TallyRule {
-                aborts_are_violations: true,
-                tolerate,
-                ..TallyRule::default()
-            };
+            return rule;
         }
 
         TallyRule {
             kind: SearchKind::of_scenario(generator.is_random()),
-            aborts_are_violations: true,
-            expects_violation: false,
-            tolerate,
             known_failures: instance.target.cluster.known_failures(),
             profile: generator.profile().cloned(),
+            named_kinds: generator.named_kinds().to_vec(),
+            schedules: generator.schedule_bound().map_or(0, |bound| bound.count()),
+            ..rule
         }
     }
 
     /// Runs the seeds until one fails.
     fn run_seeds(&self, cases: &SeedCases<'_>, seeds: SeedRange, rule: TallyRule) -> SeedResults {
         let name = self.settings().location.libtest_name();
-        let mut tally = SeedTally::new(rule);
-        tally.bounds = required_availability(self.input.settings(), &self.settings().qualified_name());
-        if !is_single_seed() {
-            tally.named_kinds = schism_search::tally::named_kinds(&self.input);
-        }
         let mut results = SeedResults {
-            tally,
+            tally: SeedTally::new(rule),
             coverage: CoverageSummary::default(),
             problems: Vec::new(),
         };

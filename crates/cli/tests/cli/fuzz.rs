@@ -68,6 +68,29 @@ fn named_kind_that_no_seed_has_tested_prevents_a_pass() {
 }
 
 #[test]
+fn named_kind_or_pattern_that_never_occurs_prevents_a_pass() {
+    let dir = TestDir::new();
+    let scenario = dir.read("small.toml");
+    let (cluster, _) = scenario.split_once("[[faults]]").unwrap();
+    let sweep = |code, fields: &str| {
+        let times = "start_ms = 500\nuntil_ms = 2000\nmin_ms = 100\nmax_ms = 200\nfailover_ms = 1500";
+        dir.write(
+            "named.toml",
+            &format!("{cluster}[nemesis]\nfaults = 0\n{times}\n{fields}\n"),
+        );
+        dir.run_expecting(code, "sweep named.toml --seeds 2 --sim fast --determinism-samples 0")
+            .out
+    };
+
+    sweep(exit::OK, "patterns = ['reordered_messages']");
+    assert_mentions(&sweep(exit::INCONCLUSIVE, "kinds = ['pause']"), "no seed tested pause");
+
+    // The Raft store has no named processes.
+    let output = sweep(exit::INCONCLUSIVE, "patterns = ['process_outage']");
+    assert_mentions(&output, "no seed started a fault of the pattern `process_outage`");
+}
+
+#[test]
 fn missed_bound_on_availability_fails_a_run_a_replay_and_a_sweep() {
     let dir = TestDir::new();
     // The scenario ends with its expectation for `raft`, and cuts west off from the majority.
@@ -89,7 +112,7 @@ fn missed_bound_on_availability_fails_a_run_a_replay_and_a_sweep() {
 fn enumeration_passes_only_with_all_of_its_schedules() {
     let sweep = "sweep small-cluster --enumerate phases=1,links=partitions --seeds 2 --determinism-samples 0";
     let output = TestDir::new().run_expecting(exit::INCONCLUSIVE, sweep);
-    assert_mentions(&output.out, "3 seeds did not run");
+    assert_mentions(&output.out, "only 2 of the 5 enumerated schedules ran");
 }
 
 #[test]

@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// A fault pattern.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::VariantArray)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, strum::VariantArray)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum FaultPattern {
     /// The leader is paused and isolated, and resumes once its successor has acknowledged a write.
     StaleLeader,
@@ -108,6 +109,8 @@ impl FaultPattern {
 pub struct PatternSchedule {
     /// The patterns. The cluster must have their [`FaultPattern::min_nodes`].
     pub patterns: Vec<FaultPattern>,
+    /// The patterns that the user has named. Some run of a search must start a fault of each.
+    pub named_patterns: Vec<FaultPattern>,
     /// The phases of an enumerated schedule, which run once, in place of patterns. They divide the time equally.
     pub phases: Vec<Phase>,
     /// The steps of a property test's case, which run once, in place of patterns.

@@ -26,6 +26,9 @@ pub struct Requirements {
     /// The kinds that the user has named in the nemesis. The system must support those that the run draws.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_kinds: Vec<FaultKindId>,
+    /// Whether the user has asked for reads at leaders, so that the system must support their check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_leader_reads: bool,
     /// The coverage points that the run must hit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<CoveragePoint>,
@@ -95,6 +98,7 @@ impl Requirements {
             needs_fault: false,
             needs_disk_use: true,
             named_kinds: Vec::new(),
+            needs_leader_reads: false,
             coverage: Vec::new(),
             required_leader: None,
             recorded_leaders: None,
@@ -157,6 +161,7 @@ impl Requirements {
             self.faults = FaultRule::Supported;
         }
         self.named_kinds.clear();
+        self.needs_leader_reads = false;
     }
 
     /// Adapts the requirements to a minimized run. It has only the faults that its violation needs, so each matters.

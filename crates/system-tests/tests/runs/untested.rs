@@ -5,8 +5,8 @@ use schism_checks::{CheckName, Verdict};
 use schism_faults::kinds::{FaultKindId, PowerLoss};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use schism_property_tests::{FIRST_LEADER, ScenarioBuilder, check_schedules, is_safe_and_recovers};
-use schism_run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, run};
-use schism_scenario::Scenario;
+use schism_run::{PropertyStatus, PropertyTable, RunOptions, RunOutcome, System, execute, run};
+use schism_scenario::{Scenario, load};
 use schism_search::tally::Untested;
 
 const CLUSTER: &str = r#"
@@ -56,8 +56,14 @@ fn unsupported_kind_prevents_a_pass_unless_a_built_in_scenario_names_it() {
     let outcome = |scenario: &Scenario| run(scenario, DUAL_PRIMARY, 1, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome(&scenario).verdict, Verdict::Inconclusive);
 
+    // The name alone does not make the kinds those of a built-in scenario.
     scenario.settings.name = "chaos".into();
-    let built_in = outcome(&scenario);
+    assert_eq!(outcome(&scenario).verdict, Verdict::Inconclusive);
+
+    let mut spec = scenario.generate(1).unwrap();
+    spec.requirements = load("power-loss").unwrap().generate(1).unwrap().requirements;
+    spec.requirements.coverage.clear();
+    let built_in = execute(&spec, DUAL_PRIMARY, &RunOptions::default()).unwrap().outcome;
     assert_eq!(built_in.verdict, Verdict::Pass, "{:?}", built_in.inconclusive);
     let untested = built_in.untested_faults;
 
@@ -76,6 +82,24 @@ fn required_raft_state_must_be_reported() {
     let scenario = Scenario::parse("untested", &format!("{CLUSTER}{required}")).unwrap();
     let outcome = run(&scenario, DUAL_PRIMARY, 1, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
+}
+
+#[test]
+fn requested_reads_at_leaders_need_a_log() {
+    let mut scenario = Scenario::parse("untested", CLUSTER).unwrap();
+    scenario.workload.reads_at_leaders = true;
+    let verdict = |scenario: &Scenario, system| {
+        run(scenario, system, 1, &RunOptions::default())
+            .unwrap()
+            .outcome
+            .verdict
+    };
+    assert_eq!(verdict(&scenario, RAFT), Verdict::Pass);
+    assert_eq!(verdict(&scenario, DUAL_PRIMARY), Verdict::Inconclusive);
+
+    // This scenario sets the field for all systems.
+    scenario.settings.name = "swarm".into();
+    assert_eq!(verdict(&scenario, DUAL_PRIMARY), Verdict::Pass);
 }
 
 /// Returns an outcome that has tested neither of two checks, and neither of two kinds of fault.

@@ -27,7 +27,7 @@ use schism_report::{command_name, recording_file, shell_quote};
 use schism_run::{RunError, RunOptions, System, execute};
 use schism_scenario::recorded_inputs::hash_file;
 use schism_scenario::{Generator, RunInput};
-use schism_search::tally::{SeedReport, SeedTally, named_kinds};
+use schism_search::tally::{SeedReport, SeedTally};
 use schism_search::{CompletedCase, ResultOrder, Search, SearchControl};
 use schism_trace::digest;
 use schism_trace::rng::seed_range::SeedRange;
@@ -203,7 +203,7 @@ impl SweepArgs {
             known_failures: system.instantiate(input.settings()).cluster.known_failures(),
             profile: generator.profile().cloned(),
             is_generated: generator.is_random(),
-            named_kinds: named_kinds(input),
+            named_kinds: generator.named_kinds().to_vec(),
             bounds: required_availability(input.settings(), system.name()),
             random_sequences: self.faults.random_sequences,
             enumerate: generator.schedule_bound().cloned(),

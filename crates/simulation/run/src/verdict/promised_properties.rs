@@ -26,6 +26,8 @@ const RAFT_LOG_CHECKS: [CheckName; 6] = [
 /// The remedy for nodes that do not record the events that a check needs.
 const RECORD_EVENTS: &str = "see docs/reference/checks.md#evidence";
 
+const NEEDS_APPLIED_ENTRIES: &str = "`reads_at_leaders` needs nodes that record the entries that they apply";
+
 /// What the checks of a history could not tell.
 #[derive(Clone, Copy, Default)]
 pub(super) struct HistoryGaps {
@@ -262,11 +264,13 @@ impl TableBuilder<'_> {
 
         if has_log {
             self.add_read_index();
+        } else if self.input.spec.requirements.needs_leader_reads {
+            let message = format!("{NEEDS_APPLIED_ENTRIES}; remove that field");
+            self.reasons
+                .push(InconclusiveReason::new(UnmetRequirement::Feature, message));
+            self.not_observable(ReadIndex, NEEDS_APPLIED_ENTRIES);
         } else if self.input.spec.workload.reads_at_leaders {
-            self.not_observable(
-                ReadIndex,
-                "`reads_at_leaders` needs nodes that record the entries that they apply",
-            );
+            self.not_observable(ReadIndex, NEEDS_APPLIED_ENTRIES);
         }
 
         self.add_observed_properties();

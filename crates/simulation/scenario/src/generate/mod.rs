@@ -5,6 +5,7 @@
 //! * `adaptive_sampling`, `seed_configuration`: also sample the timing and the workload, scaled to the system.
 //! * `enumerated_scenario`: selects one of all schedules within a bound.
 //! * `measurement`, `measurement_runs`, `system_profile`: measure the system.
+//! * `user_requests`: what must be tested because the user has asked for it.
 
 mod adaptive_sampling;
 mod enumerated_scenario;
@@ -14,6 +15,7 @@ mod measurement_runs;
 mod seed_configuration;
 mod swarm_testing;
 mod system_profile;
+mod user_requests;
 
 pub use measurement::Measurement;
 pub use measurement_runs::MeasurementRun;
@@ -21,14 +23,14 @@ pub use seed_configuration::{Setting, SettingCoverage};
 pub use swarm_testing::SwarmConfig;
 pub use system_profile::SystemProfile;
 
-use crate::{
-    FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, built_in_sources,
-};
+use crate::{FaultAssumptions, HostSettings, RunInput, RunSettings, RunSpec, Scenario, ScenarioError};
 use materialize::materialize;
 use schism_faults::enumeration::ScheduleBound;
+use schism_faults::kinds::FaultKindId;
 use schism_faults::schedule::Origin;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
+use user_requests::UserRequests;
 
 /// The facts about a system that are known without running it. The default is a system without restrictions.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -55,6 +57,7 @@ pub struct Generator {
     system: DeclaredSystem,
     /// The measurements, if the scenario is adaptive.
     profile: Option<SystemProfile>,
+    requests: UserRequests,
 }
 
 /// The way in which a scenario generates the run of a seed.
@@ -86,6 +89,7 @@ impl Generator {
                 input,
                 system,
                 profile: None,
+                requests: UserRequests::default(),
             });
         };
 
@@ -110,7 +114,13 @@ impl Generator {
             Some(swarm) if swarm.adaptive => Some(measurement::profile(scenario, swarm, &system, only_seed, measure)?),
             _ => None,
         };
-        Ok(Generator { input, system, profile })
+        let requests = UserRequests::new(scenario);
+        Ok(Generator {
+            input,
+            system,
+            profile,
+            requests,
+        })
     }
 
     /// Like [`Generator::new`], for a system that cannot be measured.
@@ -153,15 +163,7 @@ impl Generator {
         let mut spec = match self.fault_source(scenario) {
             FaultSource::Fixed => {
                 let mut spec = materialize(scenario, seed)?;
-                // A built-in scenario names its kinds for all systems.
-                let is_built_in = built_in_sources()
-                    .iter()
-                    .any(|(name, _)| *name == scenario.settings.name);
-                if let Some(nemesis) = &scenario.nemesis
-                    && !is_built_in
-                {
-                    spec.requirements.named_kinds.clone_from(&nemesis.kinds);
-                }
+                spec.requirements.named_kinds.clone_from(&self.requests.kinds);
                 spec
             }
             FaultSource::Swarm(swarm) => materialize(&scenario.sample_swarm(swarm, seed), seed)?,
@@ -174,6 +176,9 @@ impl Generator {
         spec.faults
             .retain(|fault| fault.origin == Origin::Listed || !excluded.contains(&fault.kind.id()));
         spec.reactions.excluded_kinds.clone_from(excluded);
+
+        spec.reactions.named_patterns.clone_from(&self.requests.patterns);
+        spec.requirements.needs_leader_reads = self.requests.reads_at_leaders;
         Ok(spec)
     }
 
@@ -206,6 +211,11 @@ impl Generator {
             RunInput::Scenario(scenario) => scenario.enumerate.as_ref(),
             RunInput::Recording(_) => None,
         }
+    }
+
+    /// Returns the kinds of fault that the user has named in the nemesis. Some seed of a search must test each.
+    pub fn named_kinds(&self) -> &[FaultKindId] {
+        &self.requests.kinds
     }
 
     /// Returns the measurements of the system, if the scenario is adaptive.

@@ -15,6 +15,7 @@ use crate::host::sim_state::SimState;
 use litemap::LiteMap;
 use schism_faults::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState};
 use schism_faults::executed_schedule;
+use schism_faults::pattern::FaultPattern;
 use schism_faults::schedule::{Fault, FaultSchedule, FaultSubject, IneffectiveFault};
 use schism_faults::timeline::TransitionKind;
 use schism_trace::time::{ScenarioTime, TrueTime};
@@ -194,9 +195,9 @@ impl FaultInjector {
         at
     }
 
-    /// Ends the patterns of a run that has ended at `now`.
-    pub(crate) fn stop_patterns(&mut self, now: ScenarioTime) {
-        self.patterns.stop(now);
+    /// Ends the patterns of a run that has ended at `now`, and returns those that have started a fault.
+    pub(crate) fn stop_patterns(&mut self, now: ScenarioTime) -> Vec<FaultPattern> {
+        self.patterns.stop(now)
     }
 
     /// Returns the time of the next scheduled change.

@@ -229,7 +229,7 @@ fn finish(
         ..
     } = controller;
 
-    injector.stop_patterns(ended_at);
+    let started_patterns = injector.stop_patterns(ended_at);
     sim_state.network().links.drop_undelivered(DELIVERY_GRACE_PERIOD);
     finish_workload(sim_state.recorder());
 
@@ -244,6 +244,7 @@ fn finish(
         schedule,
         message_faults,
         untriggered: injector.untriggered_faults(),
+        started_patterns,
         ineffective,
         disk_failures: sim_state.context().disk_failures(),
         commands: sim_state.command_successes(),

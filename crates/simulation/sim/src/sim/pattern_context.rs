@@ -4,7 +4,7 @@
 
 use crate::host::sim_state::SimState;
 use schism_faults::kinds::{Crash, FaultKindId};
-use schism_faults::pattern::PatternSchedule;
+use schism_faults::pattern::{FaultPattern, PatternSchedule};
 use schism_faults::schedule::{Fault, FaultKind, Origin, Target};
 use schism_faults::timeline::{FaultTransition, TransitionKind};
 use schism_faults::topology::Topology;
@@ -48,6 +48,10 @@ pub(super) struct PatternContext {
     pub now: Cell<ScenarioTime>,
     /// The transitions that the injector has not taken yet.
     pub transitions: RefCell<Vec<FaultTransition>>,
+    /// The pattern that is running.
+    pub pattern: Cell<Option<FaultPattern>>,
+    /// The patterns that have started a fault.
+    pub started_patterns: RefCell<Vec<FaultPattern>>,
     activity: Cell<Activity>,
     seen_triggers: RefCell<SeenTriggers>,
 }
@@ -88,6 +92,8 @@ impl PatternContext {
             sim_state,
             now: Cell::default(),
             transitions: RefCell::default(),
+            pattern: Cell::default(),
+            started_patterns: RefCell::default(),
             activity: Cell::default(),
             seen_triggers: RefCell::default(),
         }
@@ -122,6 +128,13 @@ impl PatternContext {
         let index = self.sim_state.with_active_faults(|active| active.register(fault));
         let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
         self.push_transition(index, TransitionKind::Start, start);
+
+        let mut started = self.started_patterns.borrow_mut();
+        if let Some(pattern) = self.pattern.get()
+            && !started.contains(&pattern)
+        {
+            started.push(pattern);
+        }
 
         FaultGuard {
             context: self,

@@ -4,6 +4,7 @@ use super::pattern_context::{PatternContext, RESOLUTION};
 use super::simulation_spec::SimulationSpec;
 use super::{pattern_steps, phase_steps, step_list};
 use crate::host::sim_state::SimState;
+use schism_faults::pattern::FaultPattern;
 use schism_faults::sampler::FaultParameterSampler;
 use schism_faults::timeline::FaultTransition;
 use schism_trace::HostId;
@@ -70,9 +71,11 @@ impl PatternRunner {
     }
 
     /// Ends the faults of the current pattern just after `now`, so that the schedule of a run that ends early is finite.
-    pub(super) fn stop(&mut self, now: ScenarioTime) {
+    /// Returns the patterns that have started a fault.
+    pub(super) fn stop(&mut self, now: ScenarioTime) -> Vec<FaultPattern> {
         self.context.now.set(now.round_down(RESOLUTION) + RESOLUTION);
         self.future = None;
+        self.context.started_patterns.take()
     }
 }
 
@@ -101,6 +104,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
             context.sleep(Duration::from_millis(gap_ms)).await;
 
             let leader = choose_leader(&context, &mut sampler);
+            context.pattern.set(Some(*pattern));
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
         }
     }

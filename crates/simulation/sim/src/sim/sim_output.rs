@@ -7,6 +7,7 @@ use crate::host::program_output::ProgramOutput;
 use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::SimState;
 use schism_faults::message_chaos::MessageFault;
+use schism_faults::pattern::FaultPattern;
 use schism_faults::schedule::{Fault, FaultSchedule, IneffectiveFault};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, Trace};
@@ -24,6 +25,8 @@ pub struct SimOutput {
     pub schedule: FaultSchedule,
     /// The faults whose triggers never fired.
     pub untriggered: Vec<Fault>,
+    /// The patterns that have started a fault.
+    pub started_patterns: Vec<FaultPattern>,
     /// The individual message faults that were applied.
     pub message_faults: Vec<MessageFault>,
     /// The faults that could not take effect. The run does not show whether the system tolerates them.

@@ -171,36 +171,31 @@ pub(crate) struct EnumerationProgress {
     pub schedules: u64,
     /// The number of different schedules that have run.
     pub covered: u64,
-    #[serde(skip)]
-    numbers: BTreeSet<u64>,
-    /// Whether every schedule must run. A shard or a single seed is only meant to be a part.
-    #[serde(skip)]
-    needs_all: bool,
 }
 
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
     pub(crate) fn new(header: &LogHeader, expect: ExpectedVerdict) -> SweepSummary {
         let header = header.clone();
-        let needs_all = header.shard_info.is_none() && header.seeds > 1;
         let enumeration = header.enumerate.map(|bound| EnumerationProgress {
             schedules: bound.count(),
             bound,
             covered: 0,
-            numbers: BTreeSet::new(),
-            needs_all,
         });
-        let mut tally = SeedTally::new(TallyRule {
+        let tally = SeedTally::new(TallyRule {
             kind: SearchKind::of_scenario(header.is_generated),
             aborts_are_violations: false,
             expects_violation: expect == ExpectedVerdict::Violation,
             tolerate: header.tolerate,
             known_failures: header.known_failures,
             profile: header.profile,
+            bounds: header.bounds,
+            named_kinds: header.named_kinds,
+            schedules: enumeration.as_ref().map_or(0, |progress| progress.schedules),
+            is_part_of_enumeration: header.shard_info.is_some() || header.seeds == 1,
+            repeats_one_seed: false,
+            is_unbounded: header.is_unbounded,
         });
-        tally.is_unbounded = header.is_unbounded;
-        tally.named_kinds = header.named_kinds;
-        tally.bounds = header.bounds;
 
         SweepSummary {
             scenario: header.scenario,
@@ -268,11 +263,6 @@ impl SweepSummary {
     }
 
     fn add_coverage(&mut self, outcome: &RunOutcome) {
-        if let Some(progress) = &mut self.enumeration {
-            progress.numbers.insert(outcome.seed % progress.schedules);
-            progress.covered = progress.numbers.len() as u64;
-        }
-
         self.coverage.add_run(&outcome.coverage);
         add_counts(&mut self.sometimes, &outcome.sometimes);
         add_counts(&mut self.commands, &outcome.commands);
@@ -320,19 +310,12 @@ impl SweepSummary {
         }
     }
 
-    /// Returns the number of schedules that an enumeration should have started, but has not.
-    fn missing_schedules(&self) -> u64 {
-        let Some(progress) = self.enumeration.as_ref().filter(|progress| progress.needs_all) else {
-            return 0;
-        };
-        let aborted = self.tally.no_verdict + self.panics + self.hangs + self.worker_crashes;
-        progress.schedules.saturating_sub(progress.covered + aborted)
-    }
-
     /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds that
     /// did not run.
     pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
-        let missing = missing.max(self.missing_schedules());
+        if let Some(progress) = &mut self.enumeration {
+            progress.covered = self.tally.covered_schedules();
+        }
         self.tally.not_run = missing.saturating_add(self.tally.pending_seeds().len() as u64);
         self.differing.sort_unstable();
 

@@ -6,8 +6,8 @@
 //!    this rule and the previous one, and a scenario can tolerate more.
 //! 4. The measurements of an adaptive scenario count like its seeds, and some seed must exercise each promised property.
 //! 5. A seed without a verdict prevents a pass, but does not hide the violation of another seed.
-//! 6. What was asked for and not tested prevents a pass: a requested seed, a named kind of fault, a listed size of the
-//!    cluster or, if only time limits an adaptive search, its settings.
+//! 6. What was asked for and not tested prevents a pass: a requested seed, an enumerated schedule, a named kind of fault
+//!    or pattern, a listed size of the cluster or, if only time limits an adaptive search, its settings.
 //!    [`SeedTally::describe_missing_evidence`] gives the reason to every report.
 //!
 //! Percentages refer to all seeds that ran, and are rounded up. At least one seed must be conclusive. The verdict
@@ -21,7 +21,7 @@ mod untested;
 pub use assessment::Assessment;
 pub use inconclusive::{InconclusiveCause, REPLACEMENT_OFFSET, SearchKind};
 pub use seed_report::{SeedClass, SeedReport};
-pub use untested::{Untested, describe_uncovered, group_by_reason, named_kinds};
+pub use untested::{Untested, describe_uncovered, group_by_reason};
 
 use assessment::summarize_reasons;
 use schism_checks::{CheckName, Verdict};
@@ -32,7 +32,7 @@ use schism_run::{ErrorClass, InconclusiveReason, PropertyTable, RunError, RunOut
 use schism_scenario::shrink::{FailedCheck, Failure, join_check_names};
 use schism_scenario::{AvailabilityBound, KnownFailure, SettingCoverage, SweepTolerance, SystemProfile};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of seeds after which a search gives up if the system has started in none of them.
 const MAX_FAILED_STARTS: u64 = 3;
@@ -60,6 +60,24 @@ pub struct TallyRule {
     /// The measurements, if the scenario is adaptive.
     #[serde(skip)]
     pub profile: Option<SystemProfile>,
+    /// The bounds on availability that every seed must meet.
+    #[serde(skip)]
+    pub bounds: Vec<AvailabilityBound>,
+    /// The kinds of fault that the user has asked the nemesis for.
+    #[serde(skip)]
+    pub named_kinds: Vec<FaultKindId>,
+    /// The number of schedules of an enumeration, or 0 for any other search.
+    #[serde(skip)]
+    pub schedules: u64,
+    /// Whether the search is meant to run only some of those schedules, as a shard is.
+    #[serde(skip)]
+    pub is_part_of_enumeration: bool,
+    /// Whether the user only repeats one seed of a search, which need not achieve what the whole search must.
+    #[serde(skip)]
+    pub repeats_one_seed: bool,
+    /// Whether the search has no last seed, so that the speed of the machine decides how much it tests.
+    #[serde(skip)]
+    pub is_unbounded: bool,
 }
 
 impl TallyRule {
@@ -138,16 +156,7 @@ pub struct SeedTally {
     pub no_verdict: u64,
     /// The number of requested seeds and replacements that did not run. It is known once the search has ended.
     pub not_run: u64,
-    /// Whether the search has no last seed, so that the speed of the machine decides how much it tests.
-    #[serde(skip)]
-    pub is_unbounded: bool,
-    /// The kinds of fault that the user has asked the nemesis for. See [`named_kinds`].
-    #[serde(skip)]
-    pub named_kinds: Vec<FaultKindId>,
-    /// The bounds on availability that every seed must meet.
-    #[serde(skip)]
-    pub bounds: Vec<AvailabilityBound>,
-    /// The number of seeds that have missed one of them.
+    /// The number of seeds that have missed a bound on availability.
     #[serde(skip)]
     pub missed_bounds: u64,
     /// The checks and faults that no seed has tested.
@@ -159,6 +168,9 @@ pub struct SeedTally {
     pub settings: SettingCoverage,
     #[serde(skip)]
     pending: BTreeMap<u64, PendingSeed>,
+    /// The numbers of the enumerated schedules that have an outcome.
+    #[serde(skip)]
+    schedules: BTreeSet<u64>,
     #[serde(skip)]
     not_by_chance: u64,
     #[serde(skip)]
@@ -204,8 +216,9 @@ impl SeedTally {
 
     fn add_outcome(&mut self, seed: u64, outcome: &RunOutcome) -> SeedReport {
         self.untested.add(outcome);
+        self.schedules.extend(seed.checked_rem(self.rule.schedules));
 
-        if let Some(problem) = find_missed_bound(&self.bounds, outcome) {
+        if let Some(problem) = find_missed_bound(&self.rule.bounds, outcome) {
             self.add_coverage(seed, &outcome.properties);
             self.missed_bounds += 1;
             return self.add_report(seed, SeedClass::Unexpected, problem);
@@ -403,11 +416,15 @@ impl SeedTally {
             let needed = self.rule.kind.limits().min_conclusive;
             return Some(format!("{needed} conclusive seeds are needed"));
         }
-        if self.rule.expects_violation {
+        let (covered, schedules) = (self.covered_schedules(), self.rule.schedules);
+        if covered < schedules && !self.rule.is_part_of_enumeration {
+            return Some(format!("only {covered} of the {schedules} enumerated schedules ran"));
+        }
+        if self.rule.expects_violation || self.rule.repeats_one_seed {
             return None;
         }
 
-        if let Some((kind, reason)) = self.untested.find_fault(&self.named_kinds) {
+        if let Some((kind, reason)) = self.untested.find_fault(&self.rule.named_kinds) {
             return Some(format!("no seed tested {kind}, which the nemesis names: {reason}"));
         }
 
@@ -421,7 +438,7 @@ impl SeedTally {
                 "the system lists a cluster of {nodes}, which does not work even without faults: {problem}"
             ));
         }
-        if self.is_unbounded
+        if self.rule.is_unbounded
             && let Some(shortfall) = self.settings.describe_shortfall()
         {
             return Some(format!("{shortfall}; raise --time-limit, or pass --seeds"));
@@ -435,6 +452,11 @@ impl SeedTally {
         Some(format!(
             "no seed exercised {check}, which needs the long outage of a seed that ends in 1"
         ))
+    }
+
+    /// Returns the number of different schedules of an enumeration that have an outcome.
+    pub fn covered_schedules(&self) -> u64 {
+        self.schedules.len() as u64
     }
 
     /// Returns the number of seeds that have neither been inconclusive nor lacked a verdict.
@@ -762,7 +784,7 @@ mod tests {
             let mut tally = adaptive_tally(profile_with_sizes(&[3]), seeds.clone());
             assert_eq!(tally.verdict(), Verdict::Pass, "{seeds:?} as the requested seeds");
 
-            tally.is_unbounded = true;
+            tally.rule.is_unbounded = true;
             assert_eq!(tally.verdict(), expected, "{seeds:?}");
         }
     }

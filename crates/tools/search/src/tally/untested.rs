@@ -3,7 +3,6 @@
 use schism_checks::CheckName;
 use schism_faults::kinds::FaultKindId;
 use schism_run::{PropertyStatus, RunOutcome};
-use schism_scenario::{RunInput, find_built_in};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -88,9 +87,13 @@ impl Untested {
         Some(goal.as_str())
     }
 
-    /// Returns one of `kinds` that some run has had but none has exercised, with the reason.
-    pub(super) fn find_fault(&self, kinds: &[FaultKindId]) -> Option<(&FaultKindId, &str)> {
-        self.faults.untested().find(|(kind, _)| kinds.contains(kind))
+    /// Returns one of `kinds` that no run has exercised, with the reason.
+    pub(super) fn find_fault(&self, kinds: &[FaultKindId]) -> Option<(FaultKindId, &str)> {
+        kinds.iter().find_map(|kind| match self.faults.0.get(kind) {
+            Some(TestStatus::Tested) => None,
+            Some(TestStatus::Untested { reason, .. }) => Some((*kind, reason.as_str())),
+            None => Some((*kind, "none drew it; run more seeds, or remove that kind")),
+        })
     }
 
     /// Describes the checks without evidence. Those with the same reason share a line.
@@ -107,23 +110,6 @@ impl Untested {
     pub fn describe_faults(&self) -> Vec<String> {
         group_by_reason(self.faults.untested())
     }
-}
-
-/// Returns the kinds of fault that the user has named in the nemesis of `input`. A built-in scenario names its kinds for
-/// all systems, so those do not count.
-pub fn named_kinds(input: &RunInput) -> Vec<FaultKindId> {
-    let RunInput::Scenario(scenario) = input else {
-        return Vec::new();
-    };
-    let Some(nemesis) = &scenario.nemesis else {
-        return Vec::new();
-    };
-
-    let built_in = find_built_in(&scenario.settings.name).and_then(|built_in| built_in.nemesis);
-    if built_in.is_some_and(|built_in| built_in.kinds == nemesis.kinds) {
-        return Vec::new();
-    }
-    nemesis.kinds.clone()
 }
 
 /// Lists the first few of the things that no seed has covered, and counts the rest. Returns an empty string for none.

@@ -23,6 +23,11 @@ impl CheckInput<'_> {
                 goals.insert(format!("ran the command `{name}` successfully"), has_succeeded);
             }
         }
+
+        for pattern in &self.plan.spec.patterns.named_patterns {
+            let has_started = self.output.started_patterns.contains(pattern);
+            goals.insert(format!("started a fault of the pattern `{pattern}`"), has_started);
+        }
         goals
     }
 }
