@@ -71,6 +71,11 @@ fn to_site(site: &SiteNodes) -> Site {
 }
 
 impl Cluster for DualPrimaryCluster {
+    /// The nodes take over in the order of their IDs.
+    fn decides_by_node_id(&self) -> bool {
+        true
+    }
+
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,

@@ -116,6 +116,11 @@ impl RaftCluster {
 }
 
 impl Cluster for RaftCluster {
+    /// openraft orders the candidates of one term by ID.
+    fn decides_by_node_id(&self) -> bool {
+        true
+    }
+
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,

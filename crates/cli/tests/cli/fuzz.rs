@@ -116,6 +116,22 @@ fn enumeration_passes_only_with_all_of_its_schedules() {
 }
 
 #[test]
+fn symmetry_is_refused_for_systems_that_decide_by_id() {
+    let dir = TestDir::new();
+    for (system, code) in [
+        ("raft", exit::BAD_INPUT),
+        ("dual-primary", exit::BAD_INPUT),
+        ("raft-rs", exit::OK),
+    ] {
+        let bound = "phases=1,links=partitions,symmetric";
+        dir.run_expecting(
+            code,
+            &format!("run small-cluster --enumerate {bound} --system {system} --seed 1"),
+        );
+    }
+}
+
+#[test]
 fn enumeration_drops_fields_only_of_an_unchanged_built_in_scenario() {
     let dir = TestDir::new();
     let original = include_str!("../../../../sims/small-cluster.toml");

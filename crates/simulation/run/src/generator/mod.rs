@@ -26,6 +26,7 @@ pub fn declared_system(cluster: &dyn Cluster) -> DeclaredSystem {
         election_ms: properties.election_timeout.map(Duration::whole_millis),
         promises_failover: properties.availability == PromisedAvailability::WithMajority,
         has_disks: properties.capabilities.disks,
+        decides_by_node_id: cluster.decides_by_node_id(),
     }
 }
 

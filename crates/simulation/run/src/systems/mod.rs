@@ -49,6 +49,11 @@ pub trait Cluster: SystemUnderTest {
         &KeyValueWorkload
     }
 
+    /// Returns `true` if the nodes are known to decide by their IDs, so that renaming them changes a run.
+    fn decides_by_node_id(&self) -> bool {
+        false
+    }
+
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
 

@@ -3,8 +3,8 @@
 use super::materialize::materialize;
 use crate::size_limits::MAX_FAULTS;
 use crate::{
-    ClientBehaviour, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError, SiteConfig,
-    SystemProfile,
+    ClientBehaviour, DeclaredSystem, DisplayNames, Requirements, RunSettings, RunSpec, Scenario, ScenarioError,
+    SiteConfig, SystemProfile,
 };
 use schism_faults::enumeration::ScheduleBound;
 use schism_faults::kinds::FaultKindId;
@@ -53,13 +53,27 @@ pub(super) fn check_kinds(
     Err(ScenarioError::without_location(&settings.name, problem, help))
 }
 
-/// Checks that `bound` does not take a member and a stateless node for interchangeable.
-pub(super) fn check_symmetry(settings: &RunSettings, bound: &ScheduleBound) -> Result<(), ScenarioError> {
-    if !bound.symmetric || settings.hosts.stateless_nodes.is_empty() {
+/// Checks that `bound` does not take nodes for interchangeable that are known to differ.
+pub(super) fn check_symmetry(
+    settings: &RunSettings,
+    bound: &ScheduleBound,
+    system: &DeclaredSystem,
+) -> Result<(), ScenarioError> {
+    let hosts = &settings.hosts;
+    let omits_a_node = |serving: &[u16]| (1..=bound.nodes as u16).any(|node| !serving.contains(&node));
+    let nodes = if !bound.symmetric {
         return Ok(());
-    }
+    } else if !hosts.stateless_nodes.is_empty() {
+        "members and stateless nodes"
+    } else if hosts.serving_nodes.as_deref().is_some_and(omits_a_node) {
+        "serving nodes and the others"
+    } else if system.decides_by_node_id {
+        "nodes that decide by their IDs"
+    } else {
+        return Ok(());
+    };
 
-    let problem = format!("cannot enumerate {bound}: members and stateless nodes are not interchangeable");
+    let problem = format!("cannot enumerate {bound}: {nodes} are not interchangeable");
     let help = "remove `symmetric`".to_owned();
     Err(ScenarioError::without_location(&settings.name, problem, help))
 }

@@ -45,6 +45,8 @@ pub struct DeclaredSystem {
     pub promises_failover: bool,
     /// Whether its nodes store data on their disks.
     pub has_disks: bool,
+    /// Whether its nodes are known to decide by their IDs.
+    pub decides_by_node_id: bool,
 }
 
 /// A scenario that has been fitted to a system, and so determines one run for each seed.
@@ -106,7 +108,7 @@ impl Generator {
 
         if let Some(bound) = &scenario.enumerate {
             check_size(&scenario.settings, bound.nodes, &system.assumptions.nodes)?;
-            enumerated_scenario::check_symmetry(&scenario.settings, bound)?;
+            enumerated_scenario::check_symmetry(&scenario.settings, bound, &system)?;
             enumerated_scenario::check_kinds(&scenario.settings, bound, &system.assumptions.excluded_faults)?;
         }
 
