@@ -16,6 +16,7 @@ use schism_sim::sim::SimulatorKind;
 use schism_trace::digest::Digest;
 use schism_trace::rng::seed_range::{SeedRange, SeedShard};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
@@ -138,7 +139,7 @@ pub(crate) struct AbortedSeed {
 }
 
 /// A line of a log.
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum LogLine {
     Log(Box<LogHeader>),
@@ -149,6 +150,8 @@ enum LogLine {
         programs: FileHashes,
         #[serde(default)]
         files: FileHashes,
+        #[serde(default)]
+        machine: BTreeMap<String, String>,
     },
 }
 
@@ -204,6 +207,14 @@ pub(crate) enum LogError {
         /// The line number, starting at 1.
         line: u64,
     },
+    /// A line has a field that no sweep of this release writes.
+    #[error("line {line}: unknown field {field:?}; remove it, or use the release that wrote the log")]
+    UnknownField {
+        /// The line number, starting at 1.
+        line: u64,
+        /// The name of the field.
+        field: String,
+    },
     /// A line is longer than any that a sweep writes.
     #[error("line {line} exceeds the maximum length of {} MiB", MAX_LINE_BYTES >> 20)]
     LongLine {
@@ -227,6 +238,14 @@ pub(crate) enum LogError {
 }
 
 impl LogLine {
+    /// Returns a field that `text` has at any depth, and that was lost when it was parsed as this line. The types of an
+    /// outcome cannot deny such fields themselves, because the line would then only count as damaged.
+    fn find_unknown_field(&self, text: &[u8]) -> Option<String> {
+        let mut written: Value = serde_json::from_slice(text).ok()?;
+        written.as_object_mut()?.remove("schema");
+        find_lost_field(&written, &serde_json::to_value(self).ok()?).cloned()
+    }
+
     /// Returns `true` if the numbers are small enough to be summed over all lines, and any shard is valid.
     fn is_in_range(&self) -> bool {
         match self {
@@ -237,6 +256,20 @@ impl LogLine {
             LogLine::Outcome(outcome) => is_outcome_in_range(outcome),
             LogLine::NoOutcome(_) | LogLine::Inputs { .. } => true,
         }
+    }
+}
+
+fn find_lost_field<'a>(written: &'a Value, parsed: &Value) -> Option<&'a String> {
+    match written {
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| match parsed.get(name) {
+            Some(kept) => find_lost_field(value, kept),
+            None => Some(name),
+        }),
+        Value::Array(items) => {
+            let mut pairs = items.iter().zip(parsed.as_array()?);
+            pairs.find_map(|(item, kept)| find_lost_field(item, kept))
+        }
+        _ => None,
     }
 }
 
@@ -318,6 +351,11 @@ impl ParsedLog {
         if parsed.as_ref().is_ok_and(|content| !content.is_in_range()) {
             return Err(LogError::OutOfRange { line });
         }
+        if let Ok(content) = &parsed
+            && let Some(field) = content.find_unknown_field(bytes)
+        {
+            return Err(LogError::UnknownField { line, field });
+        }
         let is_header = matches!(parsed, Ok(LogLine::Log(_)));
         if line == 1 && !is_header {
             return Err(LogError::NoHeader);
@@ -327,7 +365,7 @@ impl ParsedLog {
             Ok(LogLine::Outcome(outcome)) => return Ok(Some((outcome.seed, SeedEntry::Outcome(outcome)))),
             Ok(LogLine::NoOutcome(aborted)) => return Ok(Some((aborted.seed, SeedEntry::NoOutcome(aborted)))),
             Ok(LogLine::Log(header)) => self.add_header(*header, line)?,
-            Ok(LogLine::Inputs { programs, files }) => self.add_inputs(programs, files, line)?,
+            Ok(LogLine::Inputs { programs, files, .. }) => self.add_inputs(programs, files, line)?,
             Err(_) => self.count_unparsable(bytes),
         }
         Ok(None)
@@ -547,6 +585,25 @@ mod tests {
         assert_eq!(read.entries.len(), 2);
         assert_eq!(read.unparsable_lines, 1);
         assert_eq!(read.missing_seed_count(), 0);
+    }
+
+    #[test]
+    fn unknown_field_in_any_object_is_an_error_with_its_line() {
+        let text = log(&test_header(0, 1), &[0]);
+        read(&[&text]).unwrap();
+
+        for (known, expected) in [
+            ("\"build\":", 1),
+            ("\"acked\":", 2),
+            ("\"crashes\":", 2),
+            ("\"unit\":", 2),
+        ] {
+            let result = read(&[&text.replacen(known, &format!("\"typo\":1,{known}"), 1)]);
+            assert!(
+                matches!(&result, Err(LogError::UnknownField { line, field }) if *line == expected && field == "typo"),
+                "{known} {result:?}"
+            );
+        }
     }
 
     #[test]
