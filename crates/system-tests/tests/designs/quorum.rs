@@ -8,7 +8,7 @@ use schism_faults::kinds::{FaultKindId, Isolate};
 use schism_faults::schedule::Fault;
 use schism_faults::topology::TargetRole;
 use schism_run::systems::Deployment;
-use schism_run::{CompletedRun, RunOptions, UnmetRequirement, execute};
+use schism_run::{CompletedRun, RunOptions, UnmetRequirement, execute, generate};
 use schism_scenario::{Scenario, load};
 use schism_trace::rng::seed_range::SeedRange;
 
@@ -134,11 +134,18 @@ fn registers_with_membership_faults() -> Scenario {
     scenario
 }
 
+/// Runs `scenario` as if the user had named none of the kinds of its nemesis.
+fn run_with_optional_kinds(scenario: &Scenario) -> CompletedRun {
+    let mut spec = generate(scenario.clone(), QUORUM, 3).unwrap();
+    spec.requirements.named_kinds.clear();
+    execute(&spec, QUORUM, &RunOptions::default()).unwrap()
+}
+
 /// The nemesis generates leader and membership faults, which do not apply to this system. They have no effect and must
 /// not invalidate the other faults.
 #[test]
 fn run_is_conclusive_if_some_generated_faults_take_effect() {
-    let run = run_seed(&registers_with_membership_faults(), QUORUM, 3);
+    let run = run_with_optional_kinds(&registers_with_membership_faults());
 
     let faults = run.plan.faults();
     let has_leader_fault = faults.iter().any(|fault| fault.kind.targets_role(TargetRole::Leader));
@@ -155,10 +162,13 @@ fn run_is_inconclusive_if_a_scheduled_fault_has_no_effect() {
     let mut scenario = registers_with_membership_faults();
 
     scenario.faults = vec![Fault::new(10_000, Some(2000), isolate("n1"))];
-    assert_passes(&run_seed(&scenario, QUORUM, 3).outcome);
+    assert_passes(&run_with_optional_kinds(&scenario).outcome);
 
     scenario.faults = vec![Fault::new(2000, Some(500), isolate("@leader"))];
-    assert_eq!(run_seed(&scenario, QUORUM, 3).outcome.verdict, Verdict::Inconclusive);
+    assert_eq!(
+        run_with_optional_kinds(&scenario).outcome.verdict,
+        Verdict::Inconclusive
+    );
 }
 
 #[test]
