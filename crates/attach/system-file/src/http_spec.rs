@@ -198,9 +198,15 @@ pub(crate) enum ResponseMeaning {
     Unknown,
 }
 
-/// The status codes that ask a client to repeat its request elsewhere (RFC 9110, section 15.4). 303 is not one of them:
-/// it follows a request that has been processed.
-const REDIRECTS: [u16; 4] = [301, 302, 307, 308];
+/// Returns `true` if `status` asks a client to repeat its request elsewhere (RFC 9110, section 15.4). Servers also send
+/// 301 and 302 like 303, to show the result of an update that they have applied, so those depend on their `Location`.
+fn is_redirect(status: StatusCode, names_other_node: bool) -> bool {
+    match status.as_u16() {
+        307 | 308 => true,
+        301 | 302 => names_other_node,
+        _ => false,
+    }
+}
 
 /// Returns `true` if `status` says that a request has taken effect. After 202, it may do so later or never (RFC 9110,
 /// section 15.3.3).
@@ -268,12 +274,14 @@ impl HttpSpec {
     }
 
     /// Returns the meaning of the `response` to `request`. A condition on the body takes precedence over a status code.
+    /// `names_other_node` says whether its `Location` sends the same request to another node.
     pub(crate) fn classify(
         &self,
         template: &RequestTemplate,
         request: StoreRequest<'_>,
         response: &Response<String>,
         placeholders: &Placeholders,
+        names_other_node: bool,
     ) -> ResponseMeaning {
         let unknown_or_refused = failure_meaning(request);
         let lists = [
@@ -296,7 +304,7 @@ impl HttpSpec {
 
         first_match(|condition| matches!(condition, ResponseCondition::Body(_)))
             .or_else(|| first_match(|condition| matches!(condition, ResponseCondition::Status(_))))
-            .unwrap_or_else(|| template.default_meaning(request, response.status()))
+            .unwrap_or_else(|| template.default_meaning(request, response.status(), names_other_node))
     }
 }
 
@@ -310,8 +318,13 @@ fn failure_meaning(request: StoreRequest<'_>) -> ResponseMeaning {
 
 impl RequestTemplate {
     /// Returns the meaning of a response that meets no listed condition. Each list replaces its default status codes.
-    fn default_meaning(&self, request: StoreRequest<'_>, status: StatusCode) -> ResponseMeaning {
-        if REDIRECTS.contains(&status.as_u16()) {
+    fn default_meaning(
+        &self,
+        request: StoreRequest<'_>,
+        status: StatusCode,
+        names_other_node: bool,
+    ) -> ResponseMeaning {
+        if is_redirect(status, names_other_node) {
             return ResponseMeaning::Refused;
         }
         if self.ok.is_none() && is_completed(status) {

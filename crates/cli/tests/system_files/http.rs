@@ -96,6 +96,17 @@ fn accepted_write_has_an_unknown_outcome_unless_its_status_is_listed() {
 }
 
 #[test]
+fn redirect_refuses_a_write_only_if_it_sends_it_to_another_node() {
+    let dir = write_store();
+    let bug = "--set bug=found-after-write";
+    // The follower responds with 301, and the leader with 302 to some writes that it has applied.
+    assert_run(&dir, &format!("{bug} --log"), exit::OK, "<- n2: refused (try n1)");
+
+    edit(&dir, SYSTEM, "headers", "refused = [302]\nheaders");
+    assert_run(&dir, bug, exit::VIOLATION, "violation");
+}
+
+#[test]
 fn late_refusal_is_not_hidden_by_a_retry() {
     let dir = write_store();
     let bug = "--set bug=late-error-after-put";

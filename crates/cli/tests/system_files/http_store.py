@@ -22,12 +22,13 @@ class Handler(BaseHTTPRequestHandler):
         key, operation, status, body = request["key"], self.path[1:], 200, {}
         if "If-Match" in self.headers:
             request["expected"] = int(json.loads(self.headers["If-Match"]))
+        location = f"http://{leader}{self.path}"
         count += 1
         is_affected = count > 10 and count % 3 == 0
         if self.headers["Token"] != "secret" or self.headers["Content-Type"] != "application/json":
             status, body = 401, {"error": "no token"}
         elif address != leader:
-            status = 307
+            status = 301 if bug == "found-after-write" else 307
         elif operation == "get":
             body = {"item": {"value": "garbage" if bug == "garbage" and is_affected else data.get(key)}}
         elif bug == "accepts-and-drops" and is_affected:
@@ -42,8 +43,11 @@ class Handler(BaseHTTPRequestHandler):
             if bug == "late-error-after-put" and is_affected and operation == "put":
                 time.sleep(0.1)
                 status = 500
+            if bug == "found-after-write" and is_affected:
+                status = 302
+                location = [location, "/result", "http://10.0.0.2/result"][count // 3 % 3]
         self.send_response(status)
-        self.send_header("Location", f"http://{leader}{self.path}")
+        self.send_header("Location", location)
         self.end_headers()
         self.wfile.write(json.dumps(body).encode())
 

@@ -92,6 +92,11 @@ impl Exchange {
         format!("{} {}", self.sent, self.returned)
     }
 
+    fn location(&self) -> Option<Uri> {
+        let header = self.response.headers().get(LOCATION)?;
+        Uri::try_from(header.as_bytes()).ok()
+    }
+
     fn invalid_value(&self) -> StoreError {
         StoreError::Invalid(format!("{}, which no client wrote", self.describe()))
     }
@@ -149,6 +154,13 @@ impl HttpClient {
 
     fn find_node(&self, url: &Uri) -> Option<HostId> {
         find_node(self.placeholders.keys().copied(), &self.host_settings, url)
+    }
+
+    /// Returns `true` if `location` is another node, alone or with the path of `url`. Any other path may be the result
+    /// of the request.
+    fn names_other_node(&self, location: &Uri, url: &Uri) -> bool {
+        let is_other = |node: HostId| self.find_node(url) != Some(node);
+        self.find_node(location).is_some_and(is_other) && [url.path(), "/"].contains(&location.path())
     }
 
     fn fail(&self, problem: String) -> StoreError {
@@ -256,7 +268,7 @@ impl HttpClient {
         let description = format!("{}{body_text} {}", exchange.sent, exchange.returned);
         invocation.exchange.set(Some(description));
 
-        let outcome = self.interpret(invocation, template, &placeholders, &exchange)?;
+        let outcome = self.interpret(invocation, template, &placeholders, &url, &exchange)?;
         self.record_progress(op, Stage::Succeeded, String::new);
         Ok(StoreResponse {
             outcome,
@@ -316,16 +328,23 @@ impl HttpClient {
         Err(invocation.fail(StoreError::Indeterminate, error))
     }
 
-    /// Returns the outcome that a response stands for.
+    /// Returns the outcome that the response from `url` stands for.
     fn interpret(
         &self,
         invocation: &StoreInvocation<'_>,
         template: &RequestTemplate,
         placeholders: &Placeholders,
+        url: &Uri,
         exchange: &Exchange,
     ) -> Result<StoreOutcome, StoreError> {
         let request = invocation.request;
-        let is_success = match self.spec.classify(template, request, &exchange.response, placeholders) {
+        let names_other_node = exchange
+            .location()
+            .is_some_and(|location| self.names_other_node(&location, url));
+        let meaning = self
+            .spec
+            .classify(template, request, &exchange.response, placeholders, names_other_node);
+        let is_success = match meaning {
             ResponseMeaning::Success => true,
             ResponseMeaning::Absent | ResponseMeaning::Mismatch => false,
             ResponseMeaning::Refused => return Err(self.record_refusal(invocation, exchange)),
@@ -361,9 +380,7 @@ impl HttpClient {
                 .or_insert_with(|| exchange.describe());
         });
 
-        let header = exchange.response.headers().get(LOCATION);
-        let location = header.and_then(|url| Uri::try_from(url.as_bytes()).ok());
-        let leader = location.and_then(|url| self.find_node(&url));
+        let leader = exchange.location().and_then(|url| self.find_node(&url));
         let error = leader.map_or(StoreError::Refused, StoreError::Redirected);
         invocation.fail(error, exchange.status_and_body())
     }

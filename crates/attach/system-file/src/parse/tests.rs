@@ -150,7 +150,7 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
     ] {
         let response = hyper::Response::builder().status(status).body(body.to_owned()).unwrap();
         assert_eq!(
-            http.classify(http.template(op).unwrap(), op, &response, &placeholders),
+            http.classify(http.template(op).unwrap(), op, &response, &placeholders, false),
             meaning,
             "{status} {body}"
         );
