@@ -23,7 +23,12 @@ fn every_numeric_option_is_rejected_or_works() {
         ("run small.toml --seed MAX0", exit::USAGE),
         (
             "sweep small.toml --seeds 1 --max-failures MAX --determinism-samples MAX --memory MAX --time-limit MAXs",
-            exit::OK,
+            // Only Linux can limit memory.
+            if cfg!(target_os = "linux") {
+                exit::OK
+            } else {
+                exit::USAGE
+            },
         ),
         (
             "sweep small.toml --system dual-primary --seeds MAX --until-failure --jobs 1 --out all.jsonl",

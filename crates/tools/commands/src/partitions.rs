@@ -93,6 +93,9 @@ impl PartitionsArgs {
 
         let input = faults.apply(load_input(&self.scenario)?)?;
         let systems = self.systems.resolve(input.settings())?;
+        for system in &systems {
+            self.worker_limits.ensure_applicable(*system)?;
+        }
         let input_files = scenario_inputs(&self.scenario, &input, &systems);
         ensure_no_overwrite(input_files, &[("--html", &self.html)])?;
         let input = self.sim.apply(input, &systems)?;

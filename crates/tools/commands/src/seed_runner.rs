@@ -218,7 +218,7 @@ mod tests {
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = WorkerLimits {
             seed_timeout: 60,
-            memory: 0,
+            memory: None,
         };
         let workers = Workers {
             pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout()),

@@ -103,6 +103,7 @@ impl SweepArgs {
     }
 
     fn sweep(&mut self, input: &RunInput, system: System, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        self.worker_limits.ensure_applicable(system)?;
         let workers = Workers::new(system, &self.scenario_args.run_options(), self.worker_limits);
         let generator = workers.create_generator(input)?;
 

@@ -46,9 +46,6 @@ pub(crate) struct WorkerResponse {
 
 impl WorkerSetup {
     pub(crate) fn new(system: System, options: &RunOptions, memory_mb: Option<u64>) -> WorkerSetup {
-        // Do not limit memory if the system runs an external program. The program would inherit the limit, and some
-        // runtimes map far more memory than they use.
-        let memory_mb = if system.program().is_some() { None } else { memory_mb };
         WorkerSetup {
             system: system.name().into(),
             check_steps: options.budget.steps,

@@ -4,6 +4,7 @@
 //! memory is freed when a worker exits.
 
 use super::MAX_SECONDS;
+use super::exit_status::CliError;
 use super::worker_process::{self, WorkerRequest, WorkerResponse, WorkerSetup};
 use clap::Args;
 use schism_run::generator::create_generator;
@@ -16,6 +17,8 @@ use std::time::Duration;
 
 /// The number of seeds that a worker runs before it is replaced.
 pub(crate) const SEEDS_PER_WORKER: u64 = 50;
+/// The default of `--memory`, in MiB.
+const DEFAULT_MEMORY_MB: u64 = 4096;
 
 /// The limits of a worker process.
 #[derive(Args, Clone, Copy)]
@@ -24,14 +27,33 @@ pub(crate) struct WorkerLimits {
     #[arg(long, value_name = "SECONDS", default_value_t = watchdog::DEFAULT_LIMIT.as_secs())]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     pub seed_timeout: u64,
-    /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
-    #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
-    pub memory: u64,
+    /// Address space limit per worker process, in MiB, for built-in systems on Linux. A worker that exceeds the limit
+    /// crashes [default: 4096].
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(64..))]
+    pub memory: Option<u64>,
 }
 
 impl WorkerLimits {
     pub(crate) fn timeout(self) -> Duration {
         Duration::from_secs(self.seed_timeout)
+    }
+
+    /// Returns the limit on the memory of a worker for `system`, in MiB. There is none if it runs an external program,
+    /// which would inherit the limit: some runtimes map far more memory than they use.
+    fn memory_mb(self, system: System) -> Option<u64> {
+        let is_limited = cfg!(target_os = "linux") && system.program().is_none();
+        is_limited.then(|| self.memory.unwrap_or(DEFAULT_MEMORY_MB))
+    }
+
+    /// Refuses a `--memory` that would have no effect on `system`.
+    pub(crate) fn ensure_applicable(self, system: System) -> Result<(), CliError> {
+        if self.memory.is_some() && self.memory_mb(system).is_none() {
+            return Err(CliError::Usage(format!(
+                "--memory cannot limit {}, only built-in systems on Linux; remove it, or set the limit in a container",
+                system.name()
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -51,7 +73,7 @@ pub(crate) struct FreshWorkers<'a> {
 
 impl Workers {
     pub(crate) fn new(system: System, options: &RunOptions, limits: WorkerLimits) -> Workers {
-        let setup = WorkerSetup::new(system, options, Some(limits.memory));
+        let setup = WorkerSetup::new(system, options, limits.memory_mb(system));
         let spawn = move || setup.spawn(worker_process::command(), |line| progress::print_line(line.trim_end()));
         Workers {
             pool: WorkerPool::new(spawn, SEEDS_PER_WORKER, limits.timeout()),
@@ -87,12 +109,10 @@ impl Workers {
         reply.map_err(|error| match error {
             WorkerError::TimedOut => watchdog::hang_error(self.limits.timeout(), is_system_file(self.system.name())),
             WorkerError::Cancelled => RunError::new(ErrorClass::Cancelled, error),
-            // The memory of external programs is not limited.
-            WorkerError::Exited { .. } if self.system.program().is_some() => RunError::new(ErrorClass::Crashed, error),
-            WorkerError::Exited { .. } => RunError::new(
-                ErrorClass::Crashed,
-                format!("{error} (--memory allows {} MiB)", self.limits.memory),
-            ),
+            WorkerError::Exited { .. } => match self.limits.memory_mb(self.system) {
+                Some(limit) => RunError::new(ErrorClass::Crashed, format!("{error} (--memory allows {limit} MiB)")),
+                None => RunError::new(ErrorClass::Crashed, error),
+            },
             _ => RunError::new(ErrorClass::Internal, error),
         })?
     }
