@@ -424,13 +424,22 @@ impl TableBuilder<'_> {
 
     /// Adds the promised availability during faults and during membership changes.
     fn add_availability_properties(&mut self, recovery: &RecoveryEvidence) {
-        if self.input.properties.availability == PromisedAvailability::WithMajority {
-            if recovery.majorities > 0 {
+        match self.input.properties.availability {
+            PromisedAvailability::WithMajority if recovery.majorities > 0 => {
                 self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
-            } else {
+            }
+            PromisedAvailability::WithMajority => {
                 let reason = self.explain_lack_of_majority();
                 self.not_applicable(&[ConnectedMajority], &reason);
             }
+            // Users of services and node programs have not declined this promise, so they may assume that it is tested.
+            PromisedAvailability::EventuallyWithMajority if self.input.plan.spec.topology.node_count > 1 => {
+                self.not_applicable(
+                    &[ConnectedMajority],
+                    "this kind of system promises no time limit during faults",
+                );
+            }
+            PromisedAvailability::EventuallyWithMajority | PromisedAvailability::AfterFaults => {}
         }
 
         if self.input.spec.settings.requires_available_reconfiguration {
