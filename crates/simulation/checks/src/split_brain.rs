@@ -109,10 +109,8 @@ pub fn check(history: &History, trace: &Trace, params: &SplitBrainParams) -> Spl
         leader_tenures::running_tenures(trace)
     } else if params.non_linearizable_keys.is_empty() {
         Vec::new()
-    } else if params.rejects_writes_at_followers {
-        writing_periods(history, trace, |_| true)
-    } else if has_forwarding_followers(history, trace) {
-        writing_periods(history, trace, |write| is_handled_alone(write, trace))
+    } else if let Some(writes) = writes_of_leaders(history, trace, params.rejects_writes_at_followers) {
+        writing_periods(&writes, trace)
     } else {
         report.are_leaders_unknown = true;
         Vec::new()
@@ -197,6 +195,26 @@ fn is_write_of(operation: &Operation, tenure: &LeaderTenure) -> bool {
         && operation.end >= tenure.from
 }
 
+/// Returns the writes that nodes without roles have acknowledged as leaders, or `None` if the run does not show that
+/// the system has leaders. With `only_leaders_acknowledge`, these are all writes. `trace` must be sorted.
+pub fn writes_of_leaders<'a>(
+    history: &'a History,
+    trace: &Trace,
+    only_leaders_acknowledge: bool,
+) -> Option<Vec<&'a Operation>> {
+    let writes = history
+        .operations
+        .iter()
+        .filter(|operation| operation.is_acknowledged_write());
+    if only_leaders_acknowledge {
+        Some(writes.collect())
+    } else if has_forwarding_followers(history, trace) {
+        Some(writes.filter(|write| is_handled_alone(write, trace)).collect())
+    } else {
+        None
+    }
+}
+
 /// Returns `true` if, before the first fault, one node handled a write alone while another never did. In a system without
 /// leaders, all nodes consult their peers, or none does.
 fn has_forwarding_followers(history: &History, trace: &Trace) -> bool {
@@ -225,8 +243,8 @@ fn has_forwarding_followers(history: &History, trace: &Trace) -> bool {
     !writers.is_empty() && forwarded.iter().any(is_follower)
 }
 
-/// Returns the periods in which a node acknowledged one write of its own after another, without a crash or a pause.
-fn writing_periods(history: &History, trace: &Trace, is_own: impl Fn(&Operation) -> bool) -> Vec<LeaderTenure> {
+/// Returns the periods in which a node acknowledged one of `writes` after another, without a crash or a pause.
+fn writing_periods(writes: &[&Operation], trace: &Trace) -> Vec<LeaderTenure> {
     let stops: Vec<_> = trace
         .events
         .iter()
@@ -234,11 +252,7 @@ fn writing_periods(history: &History, trace: &Trace, is_own: impl Fn(&Operation)
         .collect();
 
     let mut periods: Vec<LeaderTenure> = Vec::new();
-    for write in history
-        .operations
-        .iter()
-        .filter(|operation| operation.is_acknowledged_write() && is_own(operation))
-    {
+    for write in writes {
         let Some(by) = write.acknowledger() else { continue };
         let is_continued = |period: &LeaderTenure| {
             let gap = period.until..write.end;

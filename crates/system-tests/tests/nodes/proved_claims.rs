@@ -4,6 +4,7 @@ use super::{assert_passes, diagnostics, failed_checks, run_program, write_python
 use schism_checks::CheckName;
 use schism_node_protocol::NodeService;
 use schism_run::CompletedRun;
+use schism_scenario::CoveragePoint;
 
 const SCENARIO: &str = "version = 1
 name = 'claims'
@@ -108,11 +109,35 @@ fn nodes_that_all_accept_writes_have_no_split_brain() {
 }
 
 #[test]
+fn only_a_node_that_is_shown_to_lead_hits_the_points_about_leaders() {
+    // The writes are so far apart that each node is idle when the next one acknowledges.
+    let scenario = SCENARIO
+        .replace("duration_ms = 3000", "duration_ms = 40000")
+        .replace("put = 1", "put = 3");
+    for (mode, paused, leader_pauses) in [("forwards", "n1", 1), ("forwards", "n2", 0), ("leaderless", "n1", 0)] {
+        let fault = format!("{{ fault = 'pause', target = '{paused}', at_ms = 20000, for_ms = 1000 }}");
+        let (_dir, command) = write_python_program(&format!("MODE = '{mode}'{STORE}"));
+        let run = run_program(
+            &format!("{scenario}\nfaults = [{fault}]"),
+            &command,
+            NodeService::LinKv,
+            0,
+        )
+        .unwrap();
+
+        let coverage = &run.outcome.coverage;
+        assert_eq!(coverage[&CoveragePoint::LeaderReplaced], 0, "{mode}");
+        assert_eq!(coverage[&CoveragePoint::LeaderPaused], leader_pauses, "{mode} {paused}");
+    }
+}
+
+#[test]
 fn reported_terms_are_checked_and_forwarded_reads_show_no_convergence() {
     let correct = run_store("one-leader");
     assert_passes(&correct);
     assert_eq!(status(&correct, CheckName::ElectionSafety), "held");
     assert_eq!(status(&correct, CheckName::Convergence), "not_observable");
+    assert_eq!(status(&correct, CheckName::ConnectedMajority), "not_applicable");
 
     assert_eq!(failed_checks(&run_store("one-term")), [CheckName::ElectionSafety]);
 }

@@ -1,12 +1,13 @@
 //! Counts coverage points from the trace, the history and the active faults.
 //!
-//! If a system does not report roles, the last node to acknowledge a write is treated as the leader.
+//! If a system does not report roles, its leader is the last node that has acknowledged a write as one.
 
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
 use crate::cluster_state::{ClusterState, Configuration, NodeState, reports_roles};
 use litemap::LiteMap;
 use schism_checks::history::History;
+use schism_checks::split_brain::writes_of_leaders;
 use schism_faults::active_faults::{ActiveFaults, affected_links};
 use schism_faults::schedule::FaultKind;
 use schism_scenario::CoveragePoint;
@@ -20,10 +21,14 @@ pub(crate) fn count_coverage_points(
     spec: &SimulationSpec,
     trace: &Trace,
     history: &History,
+    rejects_writes_at_followers: bool,
 ) -> BTreeMap<CoveragePoint, u64> {
     let mut tracker = CoverageTracker::new(spec, trace);
     let has_roles = reports_roles(trace);
-    let mut client_coverage = ClientCoverage::new(trace.nodes, history);
+    // Reported roles replace what the writes imply, so no forwarding needs to be detected.
+    let only_leaders_acknowledge = has_roles || rejects_writes_at_followers || trace.nodes == 1;
+    let writes = writes_of_leaders(history, trace, only_leaders_acknowledge).unwrap_or_default();
+    let mut client_coverage = ClientCoverage::new(trace.nodes, &writes);
 
     for event in &trace.events {
         let earlier_leader = client_coverage.leader();
@@ -399,7 +404,7 @@ mod tests {
         };
         let spec = schism_scenario::load("split-brain").unwrap().generate(0).unwrap();
 
-        let counts = count_coverage_points(&RunPlan::new(&spec).spec, &trace, &History::default());
+        let counts = count_coverage_points(&RunPlan::new(&spec).spec, &trace, &History::default(), false);
         assert_eq!(counts[&CoveragePoint::TwoLeadersAtOnce], 1);
         assert_eq!(counts[&CoveragePoint::LeaderCrashed], 1);
     }

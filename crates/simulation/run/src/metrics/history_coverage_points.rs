@@ -1,7 +1,7 @@
 //! Coverage points derived from client requests and responses, which apply to any system.
 
 use litemap::LiteMap;
-use schism_checks::history::History;
+use schism_checks::history::Operation;
 use schism_scenario::CoveragePoint;
 use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, MessageId, Role, rng};
@@ -49,12 +49,10 @@ pub(crate) struct ClientCoverage {
 }
 
 impl ClientCoverage {
-    pub(crate) fn new(nodes: usize, history: &History) -> ClientCoverage {
+    pub(crate) fn new(nodes: usize, writes_of_leaders: &[&Operation]) -> ClientCoverage {
         let mut writes = Vec::new();
-        for operation in &history.operations {
-            if operation.is_acknowledged_write()
-                && let Some(by) = operation.acknowledger()
-            {
+        for operation in writes_of_leaders {
+            if let Some(by) = operation.acknowledger() {
                 writes.push(LeaderAction {
                     at: operation.end,
                     node: by.node,
@@ -186,7 +184,7 @@ impl ClientCoverage {
 mod tests {
     use super::*;
     use CoveragePoint::{CrashWithRequestInFlight, LeaderReplaced, RequestToDeposedLeader, ResponseAfterTimeout};
-    use schism_checks::history::{Acknowledger, Operation, OperationStatus};
+    use schism_checks::history::{Acknowledger, OperationStatus};
     use schism_trace::kv::{Key, Op, Response};
     use schism_trace::{KeyScope, MessageKind};
 
@@ -214,8 +212,8 @@ mod tests {
 
     /// Returns each coverage point as often as it is hit. Writes and events start with their time in milliseconds.
     fn hits(writes: &[(u64, u16)], events: &[(u64, HostId, EventKind)]) -> Vec<CoveragePoint> {
-        let operations = writes.iter().map(|(end_ms, node)| write(*end_ms, *node)).collect();
-        let mut tracker = ClientCoverage::new(2, &History { operations });
+        let operations: Vec<Operation> = writes.iter().map(|(end_ms, node)| write(*end_ms, *node)).collect();
+        let mut tracker = ClientCoverage::new(2, &operations.iter().collect::<Vec<_>>());
         for (seq, (ms, host, kind)) in (0..).zip(events) {
             tracker.observe(&Event {
                 time: ScenarioTime::from_millis(*ms),

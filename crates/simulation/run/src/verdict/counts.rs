@@ -3,6 +3,7 @@
 use super::inconclusive::CheckInput;
 use super::outcome::RunCounters;
 use super::process_failures;
+use crate::clients::attempt_log::rejects_writes_at_followers;
 use crate::cluster_state::reports_log;
 use crate::metrics::{self, coverage_counts};
 use crate::systems::client_protocol::ClientReply;
@@ -29,7 +30,8 @@ impl CheckInput<'_> {
         events.crashes = events.crashes.saturating_sub(own_stops);
 
         // The trace does not show why a process ended, or what a client was told.
-        let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
+        let rejects_writes = rejects_writes_at_followers(&self.clients.attempts, self.history);
+        let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history, rejects_writes);
         coverage.insert(CoveragePoint::NodeStopped, own_stops);
         coverage.insert(CoveragePoint::SessionExpired, self.count_expired_sessions());
         self.add_storage_exits(&mut coverage);
