@@ -1,7 +1,8 @@
 // Tests of the static site as a whole, which is served on loopback below a path.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import fs from "node:fs";
+import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { parseHTML } from "linkedom";
@@ -251,4 +252,21 @@ test("the playground's server has the same header, without the pages that it lac
     await page.locator("#site-header").getByRole("link", { name }).click({ timeout: 120_000 });
     await page.locator(content).first().waitFor({ timeout: 120_000 });
   }
+});
+
+test("the build refuses a directory with other files than its own", () => {
+  using temporary = fs.mkdtempDisposableSync(path.join(os.tmpdir(), "schism-site-"));
+  const dir = path.join(temporary.path, "site");
+  // Without npm on the PATH, a build that accepts its directory stops before it writes anything.
+  for (const name of ["bash", "dirname", "ls"]) {
+    const program = execFileSync("sh", ["-c", `command -v ${name}`], { encoding: "utf8" }).trim();
+    fs.symlinkSync(program, path.join(temporary.path, name));
+  }
+  const script = path.join(import.meta.dirname, "../../../../docs/site/build");
+  const build = (output) => spawnSync(script, [output], { env: { PATH: temporary.path }, encoding: "utf8" }).stderr;
+
+  assert.match(build(dir), /cannot find npm/);
+  assert.match(build(staticSiteDir), /cannot find npm/);
+  fs.mkdirSync(path.join(dir, "playground"), { recursive: true });
+  assert.match(build(dir), /is not an earlier build of the site/);
 });
