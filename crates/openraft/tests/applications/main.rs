@@ -11,6 +11,7 @@ mod generated_cases;
 mod log_places;
 mod own_network;
 mod store;
+mod syncs;
 #[cfg(target_arch = "x86_64")]
 mod threads;
 

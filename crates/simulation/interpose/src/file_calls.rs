@@ -7,6 +7,8 @@ use std::path::PathBuf;
 /// A call on a descriptor that has succeeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileCall {
+    /// `read`, `readv` or `pread`.
+    Read,
     /// `write`, `writev` or `pwrite`.
     Write,
     /// `fsync` or `fdatasync`.

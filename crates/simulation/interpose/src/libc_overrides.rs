@@ -301,6 +301,10 @@ macro_rules! observed_calls {
 }
 
 observed_calls! {
+    Read: fn read(buffer: *mut c_void, length: size_t) -> ssize_t = c"read";
+    Read: fn readv(buffers: *const libc::iovec, count: c_int) -> ssize_t = c"readv";
+    Read: fn pread(buffer: *mut c_void, length: size_t, offset: libc::off_t) -> ssize_t = c"pread";
+    Read: fn pread64(buffer: *mut c_void, length: size_t, offset: libc::off64_t) -> ssize_t = c"pread64";
     Write: fn write(buffer: *const c_void, length: size_t) -> ssize_t = c"write";
     Write: fn writev(buffers: *const libc::iovec, count: c_int) -> ssize_t = c"writev";
     Write: fn pwrite(buffer: *const c_void, length: size_t, offset: libc::off_t) -> ssize_t = c"pwrite";
@@ -324,6 +328,10 @@ pub fn force_link() {
         socket as _,
         sync as _,
         syncfs as _,
+        read as _,
+        readv as _,
+        pread as _,
+        pread64 as _,
         write as _,
         writev as _,
         pwrite as _,
@@ -336,13 +344,18 @@ pub fn force_link() {
 
 /// See [`super::disable_aslr_for_children`].
 pub fn disable_aslr_for_children() {
+    change_personality(|flags| flags | libc::ADDR_NO_RANDOMIZE);
+}
+
+/// Changes the flags with which this thread starts programs.
+fn change_personality(change: fn(c_int) -> c_int) {
     /// The argument that queries the current personality without changing it.
     const QUERY: libc::c_ulong = 0xffff_ffff;
 
     // SAFETY: this affects only later `exec` calls, not the current process.
     unsafe {
         if let current @ 0.. = libc::personality(QUERY) {
-            libc::personality(current as libc::c_ulong | libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            libc::personality(change(current) as libc::c_ulong);
         }
     }
 }

@@ -1,14 +1,30 @@
 //! Intercepts `sync` and `syncfs` in code that bypasses libc, as rustix does. A seccomp filter turns them into a signal.
+//!
+//! A child process inherits the filter without the handler, and a filter cannot tell processes apart. It therefore traps
+//! only the addresses of this executable's code, and children are loaded elsewhere.
 
 use super::{sync, syncfs};
-use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_LD, BPF_RET, BPF_W, c_int, c_long, c_void};
+use libc::{BPF_ABS, BPF_ALU, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_LD, BPF_LSH, BPF_MISC, BPF_OR, BPF_RET, BPF_RSH};
+use libc::{BPF_TAX, BPF_W, BPF_X, c_int, c_long, c_void};
 use libc::{SECCOMP_RET_ALLOW, SECCOMP_RET_TRAP, seccomp_data, siginfo_t, sock_filter, sock_fprog, ucontext_t};
 use std::io;
 use std::mem::offset_of;
 use std::ptr::null_mut;
 
+/// The number of low bits that the filter drops from an address, so that the rest fits into its registers.
+const DROPPED_BITS: u32 = 16;
+
+// The linker defines these at both ends of the executable's code.
+unsafe extern "C" {
+    static __executable_start: u8;
+    static etext: u8;
+}
+
 /// Installs the filter on this thread, for the rest of its life.
 pub fn install() -> io::Result<()> {
+    // Without ASLR, which is off for a run, each child would be loaded at the address of this executable.
+    super::change_personality(|flags| flags & !libc::ADDR_NO_RANDOMIZE);
+
     // SAFETY: zero is valid for each field.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = handle_trap as *const () as usize;
@@ -32,12 +48,11 @@ pub fn install() -> io::Result<()> {
     Ok(())
 }
 
-/// Returns a filter that traps only the calls from the executable's own code. Those from libc must pass: the overrides
-/// forward to it, and child processes inherit the filter without the handler.
-fn build_filter() -> [sock_filter; 8] {
-    // Shared libraries are terabytes away, so the upper half of an address tells them from the executable.
-    let own_region = (handle_trap as *const () as u64 >> 32) as u32;
-    let region_offset = offset_of!(seccomp_data, instruction_pointer) + size_of::<u32>();
+/// Returns a filter that traps only the calls from the executable's own code. The overrides forward to those of libc.
+fn build_filter() -> [sock_filter; 13] {
+    let [start, end] =
+        [&raw const __executable_start, &raw const etext].map(|bound| (bound.addr() >> DROPPED_BITS) as u32);
+    let address_offset = offset_of!(seccomp_data, instruction_pointer);
 
     let instruction = |code: u32, k: u32, skip_if_true: u8, skip_if_false: u8| sock_filter {
         code: code as u16,
@@ -49,10 +64,16 @@ fn build_filter() -> [sock_filter; 8] {
     [
         load(offset_of!(seccomp_data, nr)),
         instruction(BPF_JMP | BPF_JEQ, libc::SYS_sync as u32, 1, 0),
-        instruction(BPF_JMP | BPF_JEQ, libc::SYS_syncfs as u32, 0, 4),
-        load(region_offset),
-        instruction(BPF_JMP | BPF_JGE, own_region.saturating_sub(1), 0, 2),
-        instruction(BPF_JMP | BPF_JGT, own_region + 1, 1, 0),
+        instruction(BPF_JMP | BPF_JEQ, libc::SYS_syncfs as u32, 0, 9),
+        // Join the two halves of the address.
+        load(address_offset),
+        instruction(BPF_ALU | BPF_RSH, DROPPED_BITS, 0, 0),
+        instruction(BPF_MISC | BPF_TAX, 0, 0, 0),
+        load(address_offset + size_of::<u32>()),
+        instruction(BPF_ALU | BPF_LSH, u32::BITS - DROPPED_BITS, 0, 0),
+        instruction(BPF_ALU | BPF_OR | BPF_X, 0, 0, 0),
+        instruction(BPF_JMP | BPF_JGE, start, 0, 2),
+        instruction(BPF_JMP | BPF_JGT, end, 1, 0),
         instruction(BPF_RET, SECCOMP_RET_TRAP, 0, 0),
         instruction(BPF_RET, SECCOMP_RET_ALLOW, 0, 0),
     ]
