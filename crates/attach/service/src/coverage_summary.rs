@@ -108,7 +108,7 @@ impl CoverageSummary {
     /// A scripted test covers what its author chose. Its summary omits what was not reached, and is printed only if
     /// there is a note.
     pub(crate) fn print_summary(&self, test: &TestSettings, caveats: &[String]) {
-        if self.seeds <= 1 && caveats.is_empty() {
+        if self.seeds <= 1 && caveats.is_empty() && !self.has_threads {
             return;
         }
 

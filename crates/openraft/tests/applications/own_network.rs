@@ -2,7 +2,7 @@
 //! Raft's invariants.
 
 use crate::store::{Bug, PersistentState, Put, Snapshot, Store, TypeConfig, Values};
-use crate::{assert_reports, injected_bug, test_command};
+use crate::{BUG_VAR, assert_passes, assert_reports, injected_bug, test_command};
 use openraft::errors::{ClientWriteError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -244,9 +244,11 @@ impl Service for RaftCluster {
 
 impl SystemUnderTest for RaftCluster {}
 
-#[schism::test(scenario = "tests/applications/chaos.toml", seeds = 2)]
-fn every_invariant_holds() -> RaftCluster {
-    RaftCluster::default()
+#[test]
+fn every_invariant_holds_and_the_summary_names_the_states_as_unchecked() {
+    let mut command = test_command("own_network::with_injected_bug", Bug::EntriesNotFlushed);
+    let phrases = ["No evidence for snapshot_agreement", "call `with_snapshot_hash`"];
+    assert_passes(command.env_remove(BUG_VAR), &phrases);
 }
 
 /// The store flushes in the background, so one slow disk must not keep it from serving most requests.
@@ -256,7 +258,7 @@ fn leader_with_a_slow_disk_keeps_serving() -> RaftCluster {
 }
 
 #[schism::test(scenario = "tests/applications/chaos.toml", seeds = 2)]
-#[ignore = "the other tests run it, and expect it to fail"]
+#[ignore = "the other tests run it"]
 fn with_injected_bug() -> RaftCluster {
     RaftCluster {
         bug: injected_bug(),

@@ -55,6 +55,8 @@ struct ThreadState {
     /// The number of times that the last reading was repeated.
     repeated_readings: u32,
     spawned_threads: u32,
+    /// Whether the wall clock was read since [`take_has_read_wall_clock`].
+    has_read_wall_clock: bool,
 }
 
 thread_local! {
@@ -112,6 +114,7 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
         last_reading: Duration::ZERO,
         repeated_readings: 0,
         spawned_threads: 0,
+        has_read_wall_clock: false,
     };
     state.seed_offset = Duration::from_secs(state.random() % SECONDS_PER_DAY);
     SIMULATED.set(Some(state));
@@ -180,6 +183,11 @@ pub fn is_simulated() -> bool {
 /// Returns the number of threads that simulated code on this thread has spawned. Those threads use real time.
 pub fn spawned_thread_count() -> u32 {
     SIMULATED.get().map_or(0, |state| state.spawned_threads)
+}
+
+/// Returns whether simulated code on this thread has read the wall clock since the last call.
+pub fn take_has_read_wall_clock() -> bool {
+    with_state(|state| std::mem::take(&mut state.has_read_wall_clock)).unwrap_or(false)
 }
 
 /// Makes the operating system's resolver fail for the host names that match `is_rejected`. This applies to all threads,
@@ -268,6 +276,7 @@ fn read_clock(clock: Clock) -> Option<Duration> {
     IS_READING_CLOCK.set(false);
 
     with_state(|state| {
+        state.has_read_wall_clock |= clock == Clock::Realtime;
         let extra = state.count_reading(now);
         state.clock_value(clock, now + extra)
     })

@@ -34,6 +34,9 @@ impl CheckInput<'_> {
         let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history, rejects_writes);
         coverage.insert(CoveragePoint::NodeStopped, own_stops);
         coverage.insert(CoveragePoint::SessionExpired, self.count_expired_sessions());
+        if self.output.ignores_clocks {
+            coverage.insert(CoveragePoint::ClockWrongOnLeader, 0);
+        }
         self.add_storage_exits(&mut coverage);
         self.add_message_faults(&events, &mut coverage);
 

@@ -383,7 +383,7 @@ impl TableBuilder<'_> {
 
         let has_snapshots = self.count_events(|kind| matches!(kind, EventKind::SnapshotBuilt { .. })) > 0;
         let remedy = if has_snapshots {
-            RECORD_EVENTS
+            "the replicas' states were not compared; with an `Observer`, call `with_snapshot_hash`"
         } else {
             "lower `snapshot_entries`"
         };

@@ -7,6 +7,7 @@ use crate::disk::sim_disk::DiskFile;
 use crate::executor::process_table::StorageFailure;
 use schism_trace::EventKind;
 use schism_trace::time::TrueTime;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Host {
@@ -18,6 +19,7 @@ impl Host {
     /// Returns how long a writer should wait before it syncs. This is true time, for `tokio::time::sleep`: a disk does
     /// not depend on the clock of its host.
     pub fn disk_latency(&self) -> Duration {
+        self.sim_state().uses_disk_latency.store(true, Ordering::Relaxed);
         self.inner.disk.sync_latency()
     }
 }
@@ -39,6 +41,7 @@ impl Host {
 
     /// Returns the true time that `slow_disk` faults add to a disk operation.
     pub fn disk_delay(&self) -> Duration {
+        self.sim_state().uses_disk_latency.store(true, Ordering::Relaxed);
         self.inner.disk.faults().extra
     }
 

@@ -91,7 +91,7 @@ pub fn current_host() -> Host {
 }
 
 /// Returns the host of the running task, or `None` outside a simulation.
-fn try_current_host() -> Option<Host> {
+pub fn try_current_host() -> Option<Host> {
     let owner: Arc<dyn Any + Send + Sync> = current_owner()?;
     Some(Host {
         inner: owner.downcast().expect("only hosts own tasks"),

@@ -72,6 +72,10 @@ pub struct SimState {
     describes_messages: bool,
     crash_model: CrashModel,
     expects_disk_faults: AtomicBool,
+    /// Whether a node has used a clock or a timer that follows `clock` faults.
+    pub(crate) uses_clock: AtomicBool,
+    /// Whether a node has asked how long its disk takes.
+    pub(crate) uses_disk_latency: AtomicBool,
     inputs: Mutex<ProgramInputs>,
 }
 
@@ -113,6 +117,8 @@ impl SimState {
             describes_messages: config.describes_messages,
             crash_model: config.crash_model,
             expects_disk_faults: AtomicBool::new(false),
+            uses_clock: AtomicBool::new(false),
+            uses_disk_latency: AtomicBool::new(false),
             inputs: Mutex::default(),
         }
     }

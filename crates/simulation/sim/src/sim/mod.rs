@@ -52,6 +52,7 @@ use run_controller::RunController;
 use schism_trace::{HostId, MAX_EVENTS};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Runs a workload in a simulation, and returns the simulation's output and the workload's record.
@@ -237,6 +238,7 @@ fn finish(
     let message_faults = sim_state.network().take_message_faults();
     let mut ineffective = sim_state.ineffective_faults();
     let schedule = injector.executed_schedule(&mut trace, &mut ineffective);
+    let is_service = simulator.is_none();
 
     SimOutput {
         simulator,
@@ -247,6 +249,8 @@ fn finish(
         started_patterns,
         ineffective,
         disk_failures: sim_state.context().disk_failures(),
+        ignores_clocks: is_service && !sim_state.uses_clock.load(Ordering::Relaxed),
+        ignores_disk_latency: is_service && !sim_state.uses_disk_latency.load(Ordering::Relaxed),
         commands: sim_state.command_successes(),
         has_named_processes: !sim_state.process_names().is_empty(),
         panics: injector.into_panics(),

@@ -120,6 +120,8 @@ impl PerHostExecutor<'_> {
     fn step(&mut self) {
         let now = self.now;
         let recorder = self.sim_state.recorder();
+        // A reading between the steps is not that of a node.
+        schism_interpose::take_has_read_wall_clock();
 
         for (_, isolated) in &mut self.hosts {
             let host = &isolated.host;
@@ -139,6 +141,9 @@ impl PerHostExecutor<'_> {
 
             isolated.end_stall_if_due(now);
             isolated.step(self.tick);
+            if schism_interpose::take_has_read_wall_clock() {
+                isolated.host.record_clock_use();
+            }
         }
 
         // The simulator itself runs without a clock offset.

@@ -33,6 +33,10 @@ pub struct SimOutput {
     pub ineffective: Vec<IneffectiveFault>,
     /// The time and the host of each injected disk error or corrupt read.
     pub disk_failures: Vec<(ScenarioTime, HostId)>,
+    /// Whether the nodes of a service have used no clock or timer that a `clock` fault affects.
+    pub ignores_clocks: bool,
+    /// Whether the nodes of a service have never waited for a disk, so that a `slow_disk` fault cannot affect them.
+    pub ignores_disk_latency: bool,
     /// The number of times that each of the system's operator commands succeeded.
     pub commands: BTreeMap<String, u64>,
     /// Whether any node has a process that faults can target by name.

@@ -112,6 +112,9 @@ impl Service for Log {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
+        // A `clock` fault is inconclusive unless a node reads its clock.
+        let _started = host.wall_time();
+
         let is_leader = host.name() == LEADER;
         if is_leader {
             host.record_role(Role::Leader, KeyScope::All, 1);

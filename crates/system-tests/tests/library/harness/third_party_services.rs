@@ -272,6 +272,9 @@ impl Service for FailoverCounter {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
+        // A `clock` fault is inconclusive unless a node reads its clock.
+        let _started = host.wall_time();
+
         if host.name() == "n1" {
             let mut starts = self.starts_of_n1.lock().unwrap();
             *starts += 1;

@@ -21,6 +21,11 @@ const EXTERNAL_ROLE_HELP: &str = "write a `role` line (see docs/reference/node-p
 /// The message for a duplication-only fault in a system that uses only byte streams.
 const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set \
     `loss_ppm`, `reorder_ppm` or `jitter_ms`";
+/// The message for a `clock` fault in a service that knows only true time.
+const CLOCK_NOT_USED: &str = "clock has no effect: no node used `SystemTime` or its host's clock, and neither `Instant` \
+    nor tokio's timers drift (use host.local_time and host.sleep)";
+/// The message for a `slow_disk` fault in a service whose syncs take no time.
+const DISK_LATENCY_NOT_USED: &str = "slow_disk has no effect: no node waited for host.disk_latency before a sync";
 
 /// The two classes of link.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,7 +95,19 @@ impl<'a> ObservedFeatures<'a> {
         }
         self.missing_role(fault)
             .or_else(|| self.missing_disk(fault))
+            .or_else(|| self.missing_timing(fault))
             .or_else(|| self.missing_traffic(fault))
+    }
+
+    /// Returns the status of `fault` if it changes a time that the nodes would have to ask for, and none did.
+    fn missing_timing(&self, fault: &FaultKind) -> Option<FaultStatus> {
+        let output = self.evidence.output;
+        let message = match fault.id() {
+            FaultKindId::Clock if output.ignores_clocks => CLOCK_NOT_USED,
+            FaultKindId::SlowDisk if output.ignores_disk_latency => DISK_LATENCY_NOT_USED,
+            _ => return None,
+        };
+        Some(FaultStatus::Untested(Cause::Unsupported, message.into()))
     }
 
     /// Returns the status of message faults that could not have had an effect.
