@@ -234,7 +234,10 @@ impl<A: Application> Dispatcher<A> {
         let (responder, response) = runtime.block_on(responders.next());
         immediate_task::spawn(async move {
             match response.await {
-                Some(response) => outbox::complete(id, Ok(encode(&response))),
+                Some(response) => {
+                    let bytes = protocol::encode_exactly(&response).unwrap_or_else(|error| reject(error));
+                    outbox::complete(id, Ok(bytes));
+                }
                 None => outbox::send(&Event::Dropped(id)),
             }
         });
