@@ -64,7 +64,7 @@ impl Disk {
 
     /// Returns the node's data directory. A crash keeps all writes, but destructors cannot add
     /// any. A power loss discards or tears the unsynced ones, and can interrupt any write or sync. These can also fail.
-    /// The test does not pass if the log is in other files, or if the storage syncs one.
+    /// The test does not pass if the log is in other files, or if the storage syncs one or reads it after a restart.
     ///
     /// # Panics
     /// Panics if this machine lacks FUSE or user namespaces. The test then fails with the remedy.

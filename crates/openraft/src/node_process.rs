@@ -109,7 +109,7 @@ impl<A: Application> NodeProcess<A> {
         };
 
         if storage.is_in_process() {
-            run.durability.observe_thread();
+            run.durability.observe_process(host.id());
         }
         let OpenStorage { log, machine, disk_use } = storage.open(run.application, &host, None).await?;
 

@@ -41,9 +41,7 @@ pub(crate) fn recover(dir: &Path) -> io::Result<(PersistentState, File)> {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         result => result?,
     };
-    let mut lines = bytes.rsplit(|byte| *byte == b'\n');
-    let state = lines.find_map(|line| serde_json::from_slice(line).ok());
-    let state = state.unwrap_or_default();
+    let state = last_state(&bytes);
 
     let temporary = path.with_extension("new");
     let mut file = File::create(&temporary)?;
@@ -52,6 +50,12 @@ pub(crate) fn recover(dir: &Path) -> io::Result<(PersistentState, File)> {
     fs::rename(temporary, path)?;
     File::open(dir)?.sync_all()?;
     Ok((state, file))
+}
+
+pub(crate) fn last_state(bytes: &[u8]) -> PersistentState {
+    let mut lines = bytes.rsplit(|byte| *byte == b'\n');
+    let state = lines.find_map(|line| serde_json::from_slice(line).ok());
+    state.unwrap_or_default()
 }
 
 /// A line has a separator at both ends, because a failed write can precede it, and a torn one can follow it.

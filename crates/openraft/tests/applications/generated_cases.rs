@@ -8,7 +8,7 @@ use openraft::storage::RaftStateMachine;
 use openraft::{Config, OptionalSerde, Raft, ReadPolicy, SnapshotPolicy, StepDownPolicy};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use schism_openraft::{Application, Disk, Node};
+use schism_openraft::{Application, Disk, FaultKindId, Node};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs::File;
@@ -91,6 +91,14 @@ impl Application for KeyValueStore {
             _ => {}
         }
         Some(config)
+    }
+
+    fn excluded_faults(&self) -> Vec<FaultKindId> {
+        let mut excluded = vec![FaultKindId::CorruptFile, FaultKindId::CorruptReads];
+        if let Some(place) = LogPlace::from_env() {
+            excluded.extend_from_slice(place.omitted_faults());
+        }
+        excluded
     }
 
     fn add_request_id(&self, command: Put, client: u64, sequence: u64) -> Put {
@@ -263,7 +271,12 @@ fn summary_lists_changed_settings_and_what_was_not_tested() {
         "lease reads under clock drift",
         "syncs of directories (see `crash_model`)",
     ];
-    let summary = assert_passes(&mut with_config("relaxed reads"), &phrases);
+    // Real files that are not storage do not prevent the pass.
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = with_config("relaxed reads");
+    command.env(PLACE_VAR, LogPlace::MemoryAndScratchFiles.to_string());
+
+    let summary = assert_passes(command.env(REAL_DIR_VAR, dir.path()), &phrases);
     assert!(!summary.contains("round_trip"), "{summary}");
     assert!(!summary.contains("enable_pre_vote"), "{summary}");
 }
@@ -277,10 +290,7 @@ fn with_log_in(place: LogPlace) -> Command {
 #[test]
 fn log_in_the_simulated_directory_passes_with_its_own_options() {
     let phrases = ["availability during long partitions, which needs `enable_pre_vote`"];
-    let summary = assert_passes(
-        with_log_in(LogPlace::DirWithSyncfs).env("PROPTEST_CASES", "5"),
-        &phrases,
-    );
+    let summary = assert_passes(with_log_in(LogPlace::Dir).env("PROPTEST_CASES", "1"), &phrases);
     assert!(!summary.contains("removed_leader_step_down"), "{summary}");
 }
 
@@ -292,7 +302,11 @@ fn missing_sync_is_a_violation() {
 #[test]
 fn storage_on_the_real_disk_has_no_verdict() {
     let dir = tempfile::tempdir().unwrap();
-    for (place, file) in [(LogPlace::RealDisk, "state"), (LogPlace::MemoryAndRealFile, "snapshot")] {
+    for (place, file) in [
+        (LogPlace::RealDisk, "state"),
+        (LogPlace::OnlyRealDisk, "state"),
+        (LogPlace::MemoryAndRealFile, "snapshot"),
+    ] {
         let phrases = ["has no verdict", &format!("/{file} on the real disk")];
         assert_reports(with_log_in(place).env(REAL_DIR_VAR, dir.path()), &phrases);
     }

@@ -1,8 +1,11 @@
 //! The places in which a store on the simulator's thread can keep its log.
 
-use crate::flushers::{recover, to_line};
+use crate::flushers::{last_state, recover, to_line};
 use crate::store::{Flush, PersistentState, Store};
-use schism_openraft::Disk;
+use schism_openraft::{Disk, FaultKindId};
+use schism_sim::host::{SimStateAccess, current_host};
+use schism_trace::HostId;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -13,21 +16,27 @@ pub(crate) const PLACE_VAR: &str = "INJECTED_LOG_PLACE";
 /// The variable with a directory on the real disk.
 pub(crate) const REAL_DIR_VAR: &str = "INJECTED_REAL_DIR";
 
-/// The logs of [`LogPlace::Static`].
-static LOGS: Mutex<Vec<Arc<Mutex<PersistentState>>>> = Mutex::new(Vec::new());
+type MemoryLog = Arc<Mutex<PersistentState>>;
+
+/// The logs of [`LogPlace::Static`], by their host and the number of its earlier disks.
+static LOGS: Mutex<BTreeMap<(HostId, u32), MemoryLog>> = Mutex::new(BTreeMap::new());
 
 /// A place of the log.
 #[derive(Debug, Clone, Copy, strum::Display, strum::EnumString)]
 pub(crate) enum LogPlace {
-    /// In `Disk::dir`, which the store makes durable only with `syncfs`.
-    DirWithSyncfs,
+    /// In `Disk::dir`.
+    Dir,
     /// In `Disk::dir`, without any sync of an append.
     DirWithoutSync,
     /// In a real directory whose path is in `Disk::keep`, without any sync.
     RealDisk,
+    /// In a real directory, without any sync or any use of the `Disk`.
+    OnlyRealDisk,
     /// In `Disk::keep`, but the store also syncs a real file.
     MemoryAndRealFile,
-    /// In a static, under a number that is in `Disk::dir`.
+    /// In `Disk::keep`. The store also has real files for debug output and as scratch space.
+    MemoryAndScratchFiles,
+    /// In a static.
     Static,
 }
 
@@ -36,29 +45,39 @@ impl LogPlace {
         Some(std::env::var(PLACE_VAR).ok()?.parse().unwrap())
     }
 
+    /// Returns the faults that the test omits, because runs with files are slow. `examples/openraft` gets all of them.
+    pub(crate) fn omitted_faults(self) -> &'static [FaultKindId] {
+        match self {
+            LogPlace::Dir => &[FaultKindId::Partition, FaultKindId::PowerLoss, FaultKindId::SlowDisk],
+            _ => &[],
+        }
+    }
+
     pub(crate) fn open(self, disk: &Disk) -> io::Result<Store> {
         match self {
-            LogPlace::DirWithSyncfs => {
+            LogPlace::Dir => {
                 let (state, file) = recover(disk.dir())?;
-                // rustix makes this call without libc.
-                Ok(append_to(file, state, |file| Ok(rustix::fs::syncfs(file)?)))
+                Ok(append_to(file, state, File::sync_data))
             }
             LogPlace::DirWithoutSync => {
                 let (state, file) = recover(disk.dir())?;
                 Ok(append_to(file, state, |_| Ok(())))
             }
-            LogPlace::RealDisk => {
-                let file = File::create(disk.keep("dir", create_real_dir).join("state"))?;
-                Ok(append_to(file, PersistentState::default(), |_| Ok(())))
-            }
+            LogPlace::RealDisk => open_without_sync(disk.keep("dir", create_real_dir)),
+            LogPlace::OnlyRealDisk => open_without_sync(create_real_dir()),
             LogPlace::MemoryAndRealFile => {
                 File::create(create_real_dir().join("snapshot"))?.sync_all()?;
                 Ok(Store::open(disk.keep("store", Default::default), None))
             }
-            LogPlace::Static => {
-                let number = log_number(disk)?;
-                Ok(Store::open(LOGS.lock().unwrap()[number].clone(), None))
+            LogPlace::MemoryAndScratchFiles => {
+                let dir = disk.keep("dir", create_real_dir);
+                let mut debug_output = File::options().append(true).create(true).open(dir.join("debug"))?;
+                debug_output.write_all(b"started")?;
+                fs::write(dir.join("scratch"), "text")?;
+                fs::read(dir.join("scratch"))?;
+                Ok(Store::open(disk.keep("store", Default::default), None))
             }
+            LogPlace::Static => Ok(Store::open(static_log(), None)),
         }
     }
 }
@@ -78,14 +97,20 @@ fn append_to(file: File, state: PersistentState, sync: fn(&File) -> io::Result<(
     Store::new(state, Arc::new(flusher), None)
 }
 
-/// Returns the position in [`LOGS`] that belongs to `disk`.
-fn log_number(disk: &Disk) -> io::Result<usize> {
-    let link = disk.dir().join("number");
-    if !link.is_symlink() {
-        let mut logs = LOGS.lock().unwrap();
-        std::os::unix::fs::symlink(logs.len().to_string(), &link)?;
-        logs.push(Arc::default());
+fn open_without_sync(dir: PathBuf) -> io::Result<Store> {
+    let path = dir.join("state");
+    let state = last_state(&fs::read(&path).unwrap_or_default());
+    let file = File::options().append(true).create(true).open(path)?;
+    Ok(append_to(file, state, |_| Ok(())))
+}
+
+fn static_log() -> MemoryLog {
+    let host = current_host();
+    // Any other host opens several stores, for the reference.
+    if !host.sim_state().is_node(host.id()) {
+        return MemoryLog::default();
     }
-    File::open(disk.dir())?.sync_all()?;
-    Ok(fs::read_link(link)?.to_str().unwrap().parse().unwrap())
+
+    let key = (host.id(), host.disk_wipe_count());
+    LOGS.lock().unwrap().entry(key).or_default().clone()
 }
