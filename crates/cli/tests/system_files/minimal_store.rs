@@ -42,6 +42,9 @@ fn project_without_declaration() -> TempDir {
 #[test]
 fn operation_that_the_store_turns_out_to_lack_prevents_a_pass() {
     let dir = project_without_declaration();
+    // The clients need neither a restart nor many requests to find that out.
+    edit(&dir, "outage.toml", "faults =", "# faults =");
+    edit(&dir, "outage.toml", "operations = 90", "operations = 24");
     for reaction in [
         "error", "loading", "nil", "ok", "number", "list", "text", "silence", "close",
     ] {
