@@ -25,6 +25,7 @@ mod consistency;
 mod coverage_summary;
 mod failure_report;
 mod isolated_runner;
+mod missing_tests;
 mod node_logs;
 #[cfg(feature = "process")]
 mod placeholder_definitions;

@@ -2,6 +2,7 @@
 
 use crate::coverage_summary::CoverageSummary;
 use crate::isolated_runner::{IsolatedRunner, RunDetails, TestRun, Visibility};
+use crate::missing_tests::is_missing_test;
 use crate::progress_line::ProgressLine;
 use crate::service_adapter::TestInstance;
 use crate::test_failure::{FailingRun, RunOrigin, TestFailure};
@@ -625,26 +626,6 @@ impl TestDriver {
         is_other_test || (is_rebuilt && other_changes.is_empty())
     }
 
-    /// Returns `true` if `test` would be in this test's module, but its source does not name it. The list of tests in the
-    /// executable would not show that, because it lacks those of disabled features.
-    fn is_missing_neighbour(&self, test: &str) -> bool {
-        let location = &self.settings().location;
-        let Some((module, function)) = test.rsplit_once("::") else {
-            return false;
-        };
-        if module != location.module {
-            return false;
-        }
-
-        // The path of the source is relative to the root of the workspace.
-        let mut roots = Path::new(location.manifest_dir).ancestors();
-        let Some(source) = roots.find_map(|root| std::fs::read_to_string(root.join(location.file)).ok()) else {
-            return false;
-        };
-        let mut words = source.split(|character: char| !character.is_alphanumeric() && character != '_');
-        !words.any(|word| word == function)
-    }
-
     /// Returns the regression files for this test, sorted by name.
     fn regression_files(&self) -> Result<Vec<PathBuf>, TestFailure> {
         let Ok(entries) = std::fs::read_dir(self.regressions_dir()) else {
@@ -662,7 +643,7 @@ impl TestDriver {
             let Some(recording) = input.recording() else { continue };
             if recording.system == name {
                 own_files.push(path);
-            } else if self.is_missing_neighbour(&recording.system) {
+            } else if is_missing_test(&recording.system, &self.settings().location) {
                 return Err(TestFailure::Harness(format!(
                     "no test replays {}, because `{}` does not exist; set `system` in that file to the test's new name, or \
                      delete the file",

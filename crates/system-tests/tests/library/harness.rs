@@ -9,6 +9,7 @@ mod replicated_store;
 mod scripted_api;
 mod second_leaders;
 mod third_party_services;
+mod timing_faults;
 mod unsupported_code;
 
 use crate::session_store::{ApplyResult, KvStore};
@@ -404,6 +405,38 @@ fn saved_regression_is_replayed_before_the_seeds() {
     let second = failure_output("relocated", &[root]).join(" ");
     assert!(second.contains("failed on regression"), "{second}");
     assert!(second.contains(saved.trim()), "{second}");
+
+    // The package has this test, a namesake in a module that is not compiled, and another crate.
+    for (file, text) in [
+        ("Cargo.toml", ""),
+        (file!(), "fn relocated() {}"),
+        ("tests/library/disabled.rs", "fn relocated() {}"),
+        ("tests/other.rs", ""),
+    ] {
+        let path = dir.path().join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+
+    let regressions = dir.path().join("sims/regressions");
+    let file = regressions.join(std::path::Path::new(saved.trim()).file_name().unwrap());
+    let recording = std::fs::read_to_string(&file).unwrap();
+    for (test, is_missing) in [
+        ("library::harness::old_name", true),
+        ("library::old_module::relocated", true),
+        ("library::harness::old_module::relocated", true),
+        ("old_crate::harness::relocated", true),
+        ("library::disabled::relocated", false),
+        ("other::relocated", false),
+    ] {
+        std::fs::write(&file, recording.replace("library::harness::relocated", test)).unwrap();
+        let report = failure_output("relocated", &[root, ("SCHISM_SHRINK", "0")]).join(" ");
+        assert_eq!(
+            unwrapped(&report).contains("no test replays"),
+            is_missing,
+            "{test}: {report}"
+        );
+    }
 }
 
 #[test]

@@ -42,6 +42,8 @@ pub enum Failure {
     NoCases,
     /// Too few cases reached the coverage points with these names.
     RareCoveragePoints(Vec<&'static str>),
+    /// The source of the test that has saved this file of cases no longer exists.
+    OrphanedCases(PathBuf),
     /// A saved case no longer generates the run for which it was saved.
     OutdatedCase {
         /// The file of saved cases.
@@ -162,6 +164,13 @@ impl fmt::Debug for Failure {
                     f,
                     "no case fails, but too few reached {}; run more with PROPTEST_CASES",
                     names.join(", ")
+                )
+            }
+            Failure::OrphanedCases(file) => {
+                let file = file.display();
+                write!(
+                    f,
+                    "no test replays the cases in {file}; give it the name of the test's source file, or delete it"
                 )
             }
             Failure::OutdatedCase { file, line } => {

@@ -15,6 +15,9 @@ use std::path::{Path, PathBuf};
 /// The start of a line on which proptest has saved a seed.
 const SEED_PREFIX: &str = "cc ";
 
+/// The start of the comment with the fingerprint of a saved seed.
+const COMMENT_PREFIX: &str = "# The seed above generates case ";
+
 /// A digest of the cluster and the steps of a case.
 #[derive(Clone, Copy)]
 pub(crate) struct Fingerprint(Digest);
@@ -43,7 +46,7 @@ impl Fingerprint {
     }
 
     fn to_comment(self) -> String {
-        format!("# The seed above generates case {:.8}.", self.0.to_string())
+        format!("{COMMENT_PREFIX}{:.8}.", self.0.to_string())
     }
 }
 
@@ -98,8 +101,29 @@ impl SavedCases {
         }
     }
 
+    /// Returns a file of saved cases next to the test's own whose source no longer exists.
+    fn find_orphan(&self) -> Option<PathBuf> {
+        let relative = self.path.as_ref()?.parent()?;
+        let package = std::env::current_dir().ok()?;
+        let entries = package
+            .ancestors()
+            .flat_map(|directory| directory.join(relative).read_dir())
+            .next()?;
+
+        let is_orphan = |file: &PathBuf| {
+            let Some(stem) = file.file_prefix() else { return false };
+            file.extension().is_some_and(|found| found == extension(Focus::All))
+                && !file.with_file_name(stem).with_extension("rs").exists()
+                && std::fs::read_to_string(file).is_ok_and(|text| text.contains(COMMENT_PREFIX))
+        };
+        entries.flatten().map(|entry| entry.path()).filter(is_orphan).min()
+    }
+
     /// Returns an error unless each saved case is among those that were `tried`.
     pub(crate) fn check_replayed(&self, tried: &[Fingerprint]) -> Result<(), Failure> {
+        if let Some(file) = self.find_orphan() {
+            return Err(Failure::OrphanedCases(file));
+        }
         let Some((file, text)) = self.read() else {
             return Ok(());
         };
@@ -127,6 +151,7 @@ mod tests {
     fn saved_seed_that_generates_another_case_is_outdated() {
         let directory = tempfile::tempdir().unwrap();
         let source = directory.path().join("test.rs");
+        std::fs::write(&source, "").unwrap();
         let config = ProptestConfig {
             source_file: Some(source.to_str().unwrap().to_owned().leak()),
             failure_persistence: Some(SavedCases::persistence(Focus::Disks)),
@@ -150,5 +175,11 @@ mod tests {
         let message = format!("{:?}", saved_cases.check_replayed(&[other]).unwrap_err());
         let location = format!("{}:{}", file.display(), text.lines().count() - 1);
         assert!(message.contains(&location), "{message}");
+
+        std::fs::rename(&file, directory.path().join("renamed.disks.proptest-regressions")).unwrap();
+        assert!(matches!(
+            saved_cases.check_replayed(&[]),
+            Err(Failure::OrphanedCases(_))
+        ));
     }
 }
