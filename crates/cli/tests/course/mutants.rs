@@ -16,15 +16,16 @@ pub(crate) fn python_mutant(step: &str, name: &str) -> TempDir {
     incorrect_submission(&example_course().join(format!("wrong/{step}/{name}.py")))
 }
 
-/// Returns the first row of a step that fails on the practice seeds.
+/// Returns the first row of a step that fails on the practice seeds, or else the first that is inconclusive.
 pub(crate) fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> {
     let args = [&["--step", step, "--until-failure", "--jobs", "1"], args].concat();
     let rows = grade_records(&example_course(), submission, &args).trials;
-    // A bug can also keep an earlier trial from reaching its situation.
-    let mut rows = rows
-        .into_iter()
-        .skip_while(|row| row["state"] == "passed" || row["state"] == "inconclusive");
-    let row = rows.next()?;
+    // A bug can also keep a trial from reaching its situation, which does not end the step.
+    let (inconclusive, rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row["state"] == "inconclusive");
+    let mut rows = rows.into_iter().skip_while(|row| row["state"] == "passed");
+    let Some(row) = rows.next() else {
+        return inconclusive.into_iter().next();
+    };
     assert!(rows.all(|row| row["state"] == "not_run"));
 
     // A mutant must fail because of its bug, not because it is broken.
@@ -58,6 +59,33 @@ fn message_names_the_mistake_and_the_solution_passes_the_same_trial() {
         let row = first_failure(python_mutant(step, mutant).path(), step, &["--trial", trial]).expect(mutant);
         assert!(row["message"].to_string().contains(message), "{row}");
     }
+}
+
+/// A node with pre-vote never campaigns while it is cut off, so it takes other faults to reach these situations.
+#[test]
+fn pre_vote_hides_no_bug() {
+    let mutants = second_solution_mutants();
+    let old_votes = &mutants["elections"]["counts_old_votes"];
+    let old_acks = &mutants["log"]["counts_old_acks"];
+    let unsaved_vote = &mutants["persistence"]["vote_saved_only_with_term"];
+    let log_compared_only_in_pre_vote = &vec![[" || !isUpToDate(body)", ""].map(str::to_owned)];
+
+    for (step, trial, edits, rule) in [
+        ("log", "late-replies", old_votes, "votes of its current term"),
+        ("log", "late-replies", old_acks, "in the leader's"),
+        ("log", "late-replies", log_compared_only_in_pre_vote, "up to date"),
+        ("persistence", "two-candidates", unsaved_vote, "survive a restart"),
+    ] {
+        let row = first_failure(second_solution(edits).path(), step, &["--trial", trial]).expect(rule);
+        assert!(row["rule"].to_string().contains(rule), "{row}");
+    }
+}
+
+#[test]
+fn correct_pre_vote_passes_the_same_trials() {
+    let solution = second_solution(&[]);
+    assert_passes(solution.path(), "log", "late-replies");
+    assert_passes(solution.path(), "persistence", "two-candidates");
 }
 
 #[test]

@@ -52,6 +52,10 @@ impl<'a> Steps<'a, '_> {
 
     /// Exposes a candidate that counts votes from an earlier term.
     pub(super) async fn stale_votes(&mut self) -> Option<()> {
+        if self.has_pre_vote() {
+            return self.stale_votes_with_pre_vote().await;
+        }
+
         let _isolation = self.isolate(self.leader);
         loop {
             let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
@@ -65,6 +69,33 @@ impl<'a> Steps<'a, '_> {
                 self.context.wait_for_new_leader(self.leader).await?;
                 return Some(());
             }
+        }
+    }
+
+    /// Like [`Self::stale_votes`], but the third node grants the pre-vote for the second campaign.
+    async fn stale_votes_with_pre_vote(&self) -> Option<()> {
+        let mut third = self.leader;
+        let mut third_faults = vec![self.isolate(third)];
+        let mut candidate = self.wait_for_campaign(|node| node != third).await?;
+        loop {
+            let voter = self.other_than([candidate, third]);
+            let holds = self.hold_responses(candidate).await;
+            let voter_faults = vec![self.hold_between(candidate, voter), self.partition(third, voter)];
+            self.let_new_faults_start().await;
+            drop(third_faults);
+
+            // The candidate times out before it reaches the third node, whose vote would elect it.
+            self.context.sleep(self.context.schedule.failover()).await;
+            drop(holds);
+            let next = self.wait_for_campaign(|node| node != voter).await?;
+            if next == candidate {
+                drop(voter_faults);
+                self.context.wait_for_election(|_| true).await?;
+                return Some(());
+            }
+
+            // The third node was faster or has the longer log, so try its campaign.
+            (candidate, third, third_faults) = (next, voter, voter_faults);
         }
     }
 
@@ -129,23 +160,60 @@ impl<'a> Steps<'a, '_> {
         self.let_message_arrive(leader, follower).await;
         let _hold = self.hold_between(leader, follower);
         let voter = self.other_than([leader, follower]);
-        let _partition = self.partition(voter, follower);
 
-        // The voter's campaign deposes the leader, whose longer log then wins it the next election.
-        let isolation = self.isolate(voter);
-        self.wait_for_campaign(|node| node == voter).await?;
-        self.sleep_random(ROUND_TRIPS_MS).await;
-
-        drop(isolation);
+        // The voter's new term deposes the leader, whose longer log then wins it the next election.
+        let _separation = self.raise_term(voter, leader, follower).await?;
         self.context.wait_for_election(|node| node == leader).await?;
         Some(())
     }
 
+    /// Keeps `voter` from `leader` until it is in a later term, which no node wins. Returns the fault that then keeps it
+    /// from `follower`.
+    async fn raise_term(&mut self, voter: HostId, leader: HostId, follower: HostId) -> Option<FaultGuard<'a>> {
+        if self.has_pre_vote() {
+            let _partition = self.partition(leader, voter);
+            self.wait_for_campaign(|node| node == voter || node == follower).await?;
+            self.let_message_arrive(follower, voter).await;
+            return Some(self.hold_between(voter, follower));
+        }
+
+        let partition = self.partition(voter, follower);
+        let _isolation = self.isolate(voter);
+        self.wait_for_campaign(|node| node == voter).await?;
+        self.sleep_random(ROUND_TRIPS_MS).await;
+        Some(partition)
+    }
+
     /// Exposes a vote for a candidate whose log has the same last term but is shorter.
     pub(super) async fn lagging_candidate(&mut self) -> Option<()> {
+        if self.has_pre_vote() {
+            return self.lagging_candidate_with_pre_vote().await;
+        }
+
         let follower = self.any_follower();
         let _partition = self.partition(self.leader, follower);
         self.wait_for_campaign(|node| node == follower).await?;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
+        Some(())
+    }
+
+    /// Like [`Self::lagging_candidate`], but the voter's log grows only after it has granted the pre-vote.
+    async fn lagging_candidate_with_pre_vote(&self) -> Option<()> {
+        let leader_hold = self.hold(self.leader);
+        let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
+        let voter = self.other_than([self.leader, candidate]);
+
+        // The leader's entries overtake the request for a vote.
+        let _candidate_hold = self.hold_between(self.leader, candidate);
+        let held_request = self.hold_between(candidate, voter);
+        self.let_new_faults_start().await;
+        drop(leader_hold);
+        self.context.sleep(MAX_ROUND_TRIPS).await;
+
+        // A voter may ignore requests while it has a leader.
+        let _partition = self.partition(self.leader, voter);
+        self.context.sleep(self.context.schedule.failover()).await;
+        drop(held_request);
         self.context.sleep(MAX_ROUND_TRIPS).await;
         Some(())
     }
@@ -282,6 +350,25 @@ impl<'a> Steps<'a, '_> {
         let new = self.context.wait_for_new_leader(old).await?;
         self.wait_for_commit_by(new).await;
         Some((new, [loss, hold]))
+    }
+
+    /// Returns whether the run's first campaign followed a message from another node. Such nodes never campaign while they
+    /// are cut off.
+    fn has_pre_vote(&self) -> bool {
+        let sim_state = &self.context.sim_state;
+        sim_state.recorder().with_events_since(0, |events| {
+            let is_campaign =
+                |event: &Event| matches!(event.kind, EventKind::Vote { candidate, .. } if candidate == event.host);
+            let Some(first) = events.iter().position(is_campaign) else {
+                return false;
+            };
+
+            let campaign = &events[first];
+            events[..first].iter().any(|event| {
+                let is_from_node = matches!(event.kind, EventKind::Deliver { from, .. } if sim_state.is_node(from));
+                is_from_node && event.host == campaign.host && campaign.time <= event.time + MAX_ROUND_TRIPS
+            })
+        })
     }
 
     /// Waits until a node for which `is_wanted` holds has voted for itself and sent its first request.
