@@ -66,6 +66,22 @@ fn process_that_cannot_be_restarted_is_not_taken_for_a_hang() {
 }
 
 #[test]
+fn hang_in_the_determinism_check_is_the_programs() {
+    let course = one_step_course();
+    let class = tempdir().unwrap();
+    // The first process shows that the program starts, the second serves a run, and the third replays that.
+    let hang = "import time\nif open('starts', 'a').tell() == 2: time.sleep(60)\nopen('starts', 'a').write('x')";
+    let program = format!("{hang}\n{ECHO}");
+    submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", &program)]);
+
+    let mut command = default_grade_command(course.path(), class.path());
+    command.args(["--no-sandbox", "--format", "json", "--jobs", "1"]);
+    let output = command.env("SCHISM_NODES_TIMEOUT", "1").output().unwrap();
+    assert_eq!(output.status.code(), Some(exit::VIOLATION), "{output:?}");
+    assert_eq!(parse_records(&output).trials[0]["state"], "no_response");
+}
+
+#[test]
 fn rest_of_the_class_is_graded_after_a_grader_has_exited() {
     let course = one_step_course();
     let class = tempdir().unwrap();

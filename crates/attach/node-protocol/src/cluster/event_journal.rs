@@ -6,6 +6,7 @@ use schism_trace::HostId;
 use schism_trace::time::ScenarioTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 /// The amount of text that is kept for each node, in bytes. Beyond it, the oldest events are dropped.
@@ -70,17 +71,19 @@ pub struct HandledEvent {
 struct NodeJournal {
     events: VecDeque<HandledEvent>,
     bytes: usize,
-    has_timed_out: bool,
 }
 
 /// The latest events of each node in one run. Clones share them.
 #[derive(Clone, Default)]
-pub struct EventJournal(Arc<Mutex<BTreeMap<HostId, NodeJournal>>>);
+pub struct EventJournal {
+    nodes: Arc<Mutex<BTreeMap<HostId, NodeJournal>>>,
+    has_timeout: Arc<AtomicBool>,
+}
 
 impl EventJournal {
     /// Removes and returns the events of each node, in order.
     pub fn take(&self) -> BTreeMap<HostId, Vec<HandledEvent>> {
-        let nodes = std::mem::take(&mut *lock(&self.0));
+        let nodes = std::mem::take(&mut *lock(&self.nodes));
         nodes
             .into_iter()
             .map(|(node, journal)| (node, journal.events.into()))
@@ -89,12 +92,12 @@ impl EventJournal {
 
     /// Returns whether a process has not responded in time. Any other reason to abort a run lies with the machine.
     pub fn has_timeout(&self) -> bool {
-        lock(&self.0).values().any(|journal| journal.has_timed_out)
+        self.has_timeout.load(Ordering::Relaxed)
     }
 
-    /// Records that a process of `host` has not responded in time.
-    pub(super) fn record_timeout(&self, host: &Host) {
-        lock(&self.0).entry(host.id()).or_default().has_timed_out = true;
+    /// Records that a process has not responded in time.
+    pub(super) fn record_timeout(&self) {
+        self.has_timeout.store(true, Ordering::Relaxed);
     }
 
     /// Adds an event that `host` is about to handle.
@@ -104,7 +107,7 @@ impl EventJournal {
             last.map_or(0, |event| event.seq + 1)
         });
 
-        let mut nodes = lock(&self.0);
+        let mut nodes = lock(&self.nodes);
         let journal = nodes.entry(host.id()).or_default();
         if let Some(previous) = journal.events.back() {
             journal.bytes += previous.text_bytes();
@@ -128,7 +131,7 @@ impl EventJournal {
 
     /// Completes the event that `host` is handling.
     pub(super) fn update(&self, host: &Host, change: impl FnOnce(&mut HandledEvent)) {
-        let mut nodes = lock(&self.0);
+        let mut nodes = lock(&self.nodes);
         let current = nodes.get_mut(&host.id()).and_then(|journal| journal.events.back_mut());
         change(current.expect("`begin` is called first"));
     }

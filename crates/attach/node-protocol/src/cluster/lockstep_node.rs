@@ -88,10 +88,7 @@ pub(crate) async fn run(cluster: Arc<SharedState>, host: Host, first_process: Re
                 std::future::pending::<()>().await;
             }
             StopReason::Process(NodeError::Environment(error)) => {
-                if let (EnvironmentError::Timeout { .. }, Some(journal)) = (&error, &cluster.journal) {
-                    journal.record_timeout(&host);
-                }
-                cluster.abort(format!("{}: {error}", host.name()));
+                cluster.abort(host.name(), &error);
                 std::future::pending::<()>().await;
             }
         }
@@ -228,6 +225,9 @@ impl RunningNode<'_> {
         let role = stale.as_ref().and_then(|_| self.raft.role.clone());
         let timers_set = self.timers.set_count();
         let old_vote = self.raft.vote();
+        if let Some(meta) = meta {
+            lock(&self.mailbox.open_requests).receive(meta, envelope);
+        }
 
         let event = self.format_event("message", &json_members(envelope));
         self.handle(&event, meta.as_ref(), None).await?;

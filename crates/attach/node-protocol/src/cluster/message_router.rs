@@ -1,11 +1,13 @@
 //! Message delivery: the mailbox of each node and the pending requests of the clients.
 
 pub(crate) mod learned_kinds;
+mod open_requests;
 
 use super::maelstrom_services::{BuiltinServices, is_service};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
 use learned_kinds::LearnedKinds;
+use open_requests::OpenRequests;
 use schism_sim::host::sim_state::SimState;
 use schism_sim::host::{Host, SimStateAccess, current_host, lock};
 use schism_sim::network::link_model::DeliveryPolicy;
@@ -53,6 +55,8 @@ pub(crate) struct NodeResponse {
 pub(crate) struct Mailbox {
     queue: Mutex<VecDeque<(Option<MessageMeta>, Arc<Envelope>)>>,
     changed: Notify,
+    /// The requests to which a Raft program has not responded yet.
+    pub open_requests: Mutex<OpenRequests>,
 }
 
 impl Mailbox {

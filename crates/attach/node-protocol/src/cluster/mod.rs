@@ -48,7 +48,7 @@ mod timeout_replay;
 use crate::workloads;
 use client_requests::RequestTracker;
 use determinism_check::NodeTranscript;
-use error::{NodeError, ProgramError};
+use error::{EnvironmentError, NodeError, ProgramError};
 use event_journal::EventJournal;
 use lockstep_process::LockstepChild;
 use maelstrom_node::SetupRequest;
@@ -135,9 +135,12 @@ impl NodesCluster {
 }
 
 impl SharedState {
-    /// Aborts the run without a verdict. Only the first reason is kept.
-    pub(crate) fn abort(&self, reason: String) {
-        lock(&self.abort_reason).get_or_insert(reason);
+    /// Aborts the run without a verdict, because of an error of `process`. Only the first reason is kept.
+    pub(crate) fn abort(&self, process: &str, error: &EnvironmentError) {
+        if let (EnvironmentError::Timeout { .. }, Some(journal)) = (error, &self.journal) {
+            journal.record_timeout();
+        }
+        lock(&self.abort_reason).get_or_insert_with(|| format!("{process}: {error}"));
     }
 
     /// Reports that the program on `host` has crashed or violated the protocol.
@@ -256,8 +259,8 @@ impl Cluster for NodesCluster {
         match transcript.find_divergence(&self.shared.program.argv) {
             Ok(divergence) => divergence,
             Err(error) => {
-                let reason = format!("{}, during the determinism check: {error}", transcript.node());
-                self.shared.abort(reason);
+                let process = format!("{}, during the determinism check", transcript.node());
+                self.shared.abort(&process, &error);
                 None
             }
         }

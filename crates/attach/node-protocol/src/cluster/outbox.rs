@@ -80,8 +80,9 @@ impl Outbox<'_> {
 
     /// Sends a message to another node or to a service.
     fn send_to_peer(&self, to: HostId, mut envelope: Envelope, meta: Option<&MessageMeta>) {
-        let cause = meta.map(|meta| meta.message);
-        let request = meta.filter(|meta| meta.message.host == to);
+        let open_request = self.take_open_request(to, &envelope);
+        let request = meta.filter(|meta| meta.message.host == to).or(open_request.as_ref());
+        let cause = request.or(meta).map(|meta| meta.message);
         let is_response = envelope.header.in_reply_to.is_some() || request.is_some();
         if self.is_leader && !is_response {
             envelope.leader_term = Some(self.term);
@@ -99,6 +100,16 @@ impl Outbox<'_> {
         self.cluster
             .router
             .send(self.host.sim_state(), self.host.id(), to, outgoing);
+    }
+
+    /// Returns the request of this or an earlier event to which a Raft program's message responds. A leader's messages
+    /// are left out, because any heartbeat would look like a response.
+    fn take_open_request(&self, to: HostId, envelope: &Envelope) -> Option<MessageMeta> {
+        if !self.cluster.requires_raft_state || self.is_leader {
+            return None;
+        }
+        let mut learned = lock(&self.cluster.router.learned_kinds);
+        lock(&self.mailbox.open_requests).send(to, envelope, self.term, &mut learned)
     }
 
     /// Returns the kind that a Raft program's message has by its effect, unless it is `named` accordingly. `request` is

@@ -29,12 +29,14 @@ impl MessageForm {
     }
 }
 
-/// The forms whose effect is known.
+/// What is known about each form.
 #[derive(Default)]
 pub(crate) struct LearnedKinds {
     pub vote_requests: BTreeSet<MessageForm>,
     /// Whether each measured request of a leader is a heartbeat.
     pub is_heartbeat: BTreeMap<MessageForm, bool>,
+    /// The forms that a process has sent to a node from which it had never heard. They are no responses.
+    pub unprompted: BTreeSet<MessageForm>,
 }
 
 /// Returns whether `term` occurs in a message, under any name. That tells a response to a candidate from a mere receipt.
