@@ -1,8 +1,8 @@
 # Grading workflow for a course hosted on GitHub. Copy it to .github/workflows/grade.yml in the students' repository,
 # which must have nodes.toml at its root. It grades the practice seeds on every push.
 #
-# Students can change this workflow on any branch, so it gets no salt, and its result is not a grade. Make the salt no
-# secret of their repositories or their organization. Grade the held-out seeds on your own copy of the submissions.
+# Students can change this workflow on any branch, so it gets no salt, and its result is not a grade. Do not store the salt
+# in the secrets of their repositories or their organization. Grade the held-out seeds on your own copy of the submissions.
 name: grade
 on: [push, workflow_dispatch]
 

@@ -33,8 +33,8 @@ public class Node {
 
     /**
      * Registers a function that returns the node's Raft state. It is called after every event. The keys are role, term and
-     * voted_for; log and commit_index once there is a log; snapshot_index and snapshot_term once it is compacted; and
-     * optionally next_index and match_index. The log lists the entries from index snapshot_index + 1, each a List
+     * voted_for; log, commit_index, next_index and match_index once there is a log; and snapshot_index and
+     * snapshot_term once it is compacted. The log lists the entries from index snapshot_index + 1, each a List
      * that starts with its term or a Map with a "term". Never modify an entry.
      */
     public void reportRaft(Supplier<Map<String, Object>> getState) { raftState = getState; }

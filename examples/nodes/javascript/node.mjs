@@ -57,8 +57,8 @@ export class Node {
   /**
    * Registers a function that returns the node's Raft state as an object. It is called after every event.
    *
-   * The keys are role, term and voted_for; log and commit_index once there is a log; snapshot_index and snapshot_term
-   * once it is compacted; and optionally next_index and match_index. `log` lists the entries from index
+   * The keys are role, term and voted_for; log, commit_index, next_index and match_index once there is a log; and
+   * snapshot_index and snapshot_term once it is compacted. `log` lists the entries from index
    * snapshot_index + 1, each [term, command] or an object with a `term`. Never modify an entry.
    */
   reportRaft = (getState) => (this.#raftState = getState);
