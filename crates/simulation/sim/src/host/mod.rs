@@ -91,6 +91,7 @@ pub fn current_host() -> Host {
 }
 
 /// Returns the host of the running task, or `None` outside a simulation.
+#[expect(clippy::missing_panics_doc, reason = "only hosts own tasks")]
 pub fn try_current_host() -> Option<Host> {
     let owner: Arc<dyn Any + Send + Sync> = current_owner()?;
     Some(Host {
