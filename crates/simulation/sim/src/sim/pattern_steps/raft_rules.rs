@@ -24,7 +24,13 @@ impl<'a> Steps<'a, '_> {
             holds.push(self.hold(follower));
         }
 
-        self.wait_for_two_candidates().await?;
+        // With pre-vote, the rivals campaign once the holds end, unless they hear from the leader again.
+        let isolation = self.has_pre_vote().then(|| self.isolate(self.leader));
+        if isolation.is_some() {
+            self.wait_for_two_pre_votes().await?;
+        } else {
+            self.wait_for_two_candidates().await?;
+        }
 
         drop(holds);
         self.context.wait_for_election(|_| true).await?;
@@ -48,6 +54,23 @@ impl<'a> Steps<'a, '_> {
         self.context
             .wait_for_event(self.context.election_wait() / 2, is_rival)
             .await
+    }
+
+    /// Waits until two followers that receive nothing have asked for pre-votes.
+    async fn wait_for_two_pre_votes(&self) -> Option<()> {
+        // Let them finish their responses to the leader.
+        self.context.sleep(MAX_ROUND_TRIPS).await;
+
+        let is_request = |event: &Event| {
+            let is_to_leader = matches!(event.kind, EventKind::Send { to, .. } if to == self.leader);
+            is_to_leader && !self.is_client(event.host)
+        };
+        let limit = self.context.election_wait() / 2;
+        let first = self.context.wait_for_match(limit, is_request).await?;
+        self.context
+            .wait_for_match(limit, |event| is_request(event) && event.host != first)
+            .await?;
+        Some(())
     }
 
     /// Exposes a candidate that counts votes from an earlier term.
