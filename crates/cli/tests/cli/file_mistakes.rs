@@ -352,6 +352,11 @@ fn request_that_a_swarm_would_drop_is_an_error() {
     for (fields, swarm) in [
         ("workload.clients.pinned = 1", "{ adaptive = true }"),
         ("snapshot_entries = 5", "{ snapshot_entries = [7, 9] }"),
+        (
+            "nemesis = { start_ms = 0, until_ms = 100, min_ms = 1, max_ms = 9, ranges.drift_ppm = 9000 }",
+            "{ adaptive = true }",
+        ),
+        ("", "{ adaptive = true, max_drift_ppm = 9000 }"),
     ] {
         parse_scenario(&format!("{fields}\nswarm = {{}}")).unwrap();
         let error = parse_scenario(&format!("{fields}\nswarm = {swarm}")).unwrap_err();

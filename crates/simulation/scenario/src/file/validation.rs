@@ -298,7 +298,57 @@ fn validate_sampled_fields(scenario: &Scenario) -> ValidationResult {
         let problem = "`clients` has no effect with `swarm.adaptive`, which chooses their behaviour";
         return invalid(path!["workload", "clients"], problem, "remove one of them");
     }
+    if swarm.adaptive {
+        validate_adaptive_limits(swarm, scenario.nemesis.as_ref())?;
+    }
     Ok(())
+}
+
+/// Rejects the limits that an adaptive swarm takes from the system instead.
+fn validate_adaptive_limits(swarm: &SwarmConfig, nemesis: Option<&Nemesis>) -> ValidationResult {
+    const CLOCKS: &str = "remove it, and state the bound in the system's `assumptions`";
+    const DURATIONS: &str = "remove it; durations are scaled to the system's measurements";
+
+    let usual = SwarmConfig::default();
+    let usual_ranges = Nemesis::default().ranges;
+    let ranges = nemesis.map_or(&usual_ranges, |nemesis| &nemesis.ranges);
+    let limits = [
+        (
+            path!["swarm", "max_drift_ppm"],
+            swarm.max_drift_ppm != usual.max_drift_ppm,
+            CLOCKS,
+        ),
+        (
+            path!["swarm", "max_offset_ms"],
+            swarm.max_offset_ms != usual.max_offset_ms,
+            CLOCKS,
+        ),
+        (
+            path!["swarm", "max_stall_ms"],
+            swarm.max_stall_ms != usual.max_stall_ms,
+            DURATIONS,
+        ),
+        (
+            path!["swarm", "max_fault_ms"],
+            swarm.max_fault_ms != usual.max_fault_ms,
+            DURATIONS,
+        ),
+        (
+            path!["nemesis", "ranges", "drift_ppm"],
+            ranges.drift_ppm != usual_ranges.drift_ppm,
+            CLOCKS,
+        ),
+        (
+            path!["nemesis", "ranges", "offset_ms"],
+            ranges.offset_ms != usual_ranges.offset_ms,
+            CLOCKS,
+        ),
+    ];
+
+    match limits.into_iter().find(|(_, is_set, _)| *is_set) {
+        Some((path, _, help)) => invalid(path, "this limit has no effect with `swarm.adaptive`", help),
+        None => Ok(()),
+    }
 }
 
 fn validate_swarm(swarm: &SwarmConfig) -> ValidationResult {
