@@ -65,6 +65,13 @@ fn store_may_lack_an_operation_that_is_declared_as_missing_or_not_used() {
 }
 
 #[test]
+fn operation_is_not_replaced_by_one_that_the_workload_leaves_out() {
+    let dir = project();
+    edit(&dir, "outage.toml", "delete = 1, cas = 1", "put = 0, cas = 10");
+    assert_prints(&dir, RUN, exit::INCONCLUSIVE, "cas was not tested");
+}
+
+#[test]
 fn listed_operation_is_never_replaced_in_a_pass() {
     let dir = project();
     let script = "script = [{ at_ms = 200, op = 'put k0=1' }, { at_ms = 2500, op = 'delete k0' }]";

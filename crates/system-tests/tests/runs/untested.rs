@@ -85,6 +85,13 @@ fn required_raft_state_must_be_reported() {
 }
 
 #[test]
+fn storage_quota_must_apply_to_the_system() {
+    let scenario = Scenario::parse("untested", &format!("{CLUSTER}disk_bytes = 4096")).unwrap();
+    let outcome = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome.verdict, Verdict::Inconclusive);
+}
+
+#[test]
 fn requested_reads_at_leaders_need_a_log() {
     let mut scenario = Scenario::parse("untested", CLUSTER).unwrap();
     scenario.workload.reads_at_leaders = true;

@@ -196,6 +196,17 @@ impl CheckInput<'_> {
         Some(InconclusiveReason::new(UnmetRequirement::Feature, message))
     }
 
+    /// Returns a reason if the scenario sets a storage quota, and the system's disks have none.
+    fn find_missing_quota(&self) -> Option<InconclusiveReason> {
+        let has_quota = self.uses_node_protocol() && self.properties.capabilities.disks;
+        if self.spec.settings.disk_bytes.is_none() || has_quota {
+            return None;
+        }
+
+        let message = "`disk_bytes` limits only programs that use the node protocol; use the fault `full_disk` instead";
+        Some(InconclusiveReason::new(UnmetRequirement::Feature, message.to_owned()))
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -221,8 +232,11 @@ pub(super) fn find_reasons(
     reasons.extend(input.find_missing_responses());
     reasons.extend(fault_policy::unmet_requirements(faults, requirements));
 
-    // A generated workload may do without an operation that the system has declared to lack. A listed one may not.
-    let required_features = if input.spec.workload.scripted {
+    // A generated workload may do without an operation that the system has declared to lack, unless the workload then
+    // consists of others than it has chosen. A listed one may not.
+    let is_other_workload = requirements.acknowledgements == AckScope::WholeScript
+        && replaced_operations::has_unplanned_kind(&input.spec.script, input.history);
+    let required_features = if input.spec.workload.scripted || is_other_workload {
         input.untested_features()
     } else {
         input.clients.untested_features.clone()
@@ -238,6 +252,7 @@ pub(super) fn find_reasons(
     reasons.extend(input.find_absent_node());
     reasons.extend(input.find_serving_witness());
     reasons.extend(input.find_missing_raft_state());
+    reasons.extend(input.find_missing_quota());
 
     for point in &requirements.coverage {
         let hits = coverage.get(point).copied().unwrap_or(0);

@@ -36,3 +36,17 @@ pub(super) fn find(script: &[ScriptedOp], history: &History) -> BTreeMap<String,
     }
     replaced
 }
+
+/// Returns `true` if clients have sent a kind of operation that `script` does not have, in place of one that it has.
+pub(super) fn has_unplanned_kind(script: &[ScriptedOp], history: &History) -> bool {
+    let last_planned = script.last().map(|planned| planned.id);
+    let mut sent_kinds = BTreeSet::new();
+    for operation in &history.operations {
+        if operation.call.is_none() && last_planned.is_some_and(|last| operation.id <= last) {
+            sent_kinds.insert(operation.op.kind());
+        }
+    }
+    sent_kinds
+        .into_iter()
+        .any(|sent| script.iter().all(|planned| planned.op.kind() != sent))
+}
