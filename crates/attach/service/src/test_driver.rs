@@ -229,6 +229,7 @@ impl TestDriver {
     pub(crate) fn search_seeds(&self) -> Result<(), TestFailure> {
         let is_single_seed = is_single_seed();
         let instance = (self.runner.factory)(self.input.settings())?;
+        self.check_size_without_adaptation(&instance.target.cluster.assumptions().nodes)?;
         let generator = create_generator(self.input.clone(), &*instance.target.cluster, &|spec| {
             self.measure(spec)
         })?;
@@ -254,6 +255,21 @@ impl TestDriver {
         let results = self.run_seeds(&cases, seeds, rule);
         self.check_failures(&results, &generator, seeds)?;
         self.check_evidence(&results)
+    }
+
+    /// Checks that the default scenario has one of the system's `sizes` if overrides of its nemesis keep it from adapting.
+    /// The user has not chosen its size, so a failure there would not be the system's fault.
+    fn check_size_without_adaptation(&self, sizes: &[u16]) -> Result<(), TestFailure> {
+        let nodes = self.input.settings().topology().node_count;
+        let is_permitted = sizes.iter().any(|size| usize::from(*size) == nodes);
+        if is_permitted || self.settings().scenario != "service" || self.settings().nemesis.is_empty() {
+            return Ok(());
+        }
+
+        Err(TestFailure::Harness(format!(
+            "with `nemesis`, the default scenario has {nodes} nodes, but the system declares `nodes = {sizes:?}`; name a \
+             `scenario` of such a size"
+        )))
     }
 
     /// Returns the rule for the verdict. Limitations that are declared for the test take precedence over those of the

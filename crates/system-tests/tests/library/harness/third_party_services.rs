@@ -262,6 +262,7 @@ fn checker_budget_is_configurable() {
 struct FailoverCounter {
     counter: Counter,
     starts_of_n1: Mutex<u32>,
+    assumptions: schism::fault::FaultAssumptions,
 }
 
 impl Service for FailoverCounter {
@@ -306,7 +307,11 @@ impl Service for FailoverCounter {
     }
 }
 
-impl SystemUnderTest for FailoverCounter {}
+impl SystemUnderTest for FailoverCounter {
+    fn assumptions(&self) -> schism::fault::FaultAssumptions {
+        self.assumptions.clone()
+    }
+}
 
 #[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 8, inconclusive = 0.9)]
 fn coverage_point_may_be_missed_by_the_allowed_share() -> FailoverCounter {
@@ -348,6 +353,20 @@ fn coverage_point_missed_by_all_seeds_fails() {
     // The printed command runs its seed without a replacement.
     let alone = failure_output("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]);
     assert_any_line(&alone, |line| line.ends_with("1 of 1 seeds were inconclusive"));
+}
+
+#[schism::test(seeds = 1, nemesis = "faults = 1")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn five_nodes() -> FailoverCounter {
+    let mut service = FailoverCounter::default();
+    service.assumptions.nodes = vec![5];
+    service
+}
+
+#[test]
+fn override_does_not_run_a_size_that_the_service_rules_out() {
+    let lines = failure_output("third_party_services::five_nodes", &[]).join(" ");
+    assert!(lines.contains("the default scenario has 3 nodes"), "{lines}");
 }
 
 #[test]
