@@ -351,8 +351,8 @@ fn votes(text: &str) -> Vec<Output> {
         "title": "One question",
         "scenario": "seat-14c",
         "seed": 1,
-        "runs": {},
-        "slides": [{"question": question, "show": [], "text": "One sentence"}],
+        "runs": {"dual": {"title": "Dual-primary", "system": "dual-primary"}},
+        "slides": [{"question": question, "show": ["dual"], "text": "One sentence"}],
     });
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("slides.toml"), toml::to_string(&deck).unwrap()).unwrap();

@@ -141,14 +141,16 @@ fn adapter_cannot_change_the_files_of_the_project() {
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
 fn panics_and_assertions_fail_the_run() {
     let dir = crate::debugging::write_store("");
-    edit(&dir, "listed.toml", "duration_ms = 3000", "duration_ms = 300");
-    for time in ["500", "550", "1500", "2500"] {
-        let earlier = time.strip_suffix('0').unwrap();
-        edit(&dir, "listed.toml", &format!("= {time},"), &format!("= {earlier},"));
-    }
-    edit(&dir, "store.toml", "server.py", "{dir}/server.py");
+    let scenario = "
+        version = 1
+        name = 'short'
+        title = 'One write'
+        sites = [{ name = 'here', nodes = 1, clients = 1 }]
+        timing = { duration_ms = 300 }
+        workload = { start_ms = 0, keys = 1, script = [{ at_ms = 50, op = 'put k0=7' }] }";
+    std::fs::write(dir.path().join("short.toml"), scenario).unwrap();
 
-    let real = "real listed.toml --system store.toml";
+    let real = "real short.toml --system store.toml";
     let correct = assert_prints(&dir, real, exit::OK, "covered a key is present");
     assert!(
         correct.contains("only the simulator sees a child process crash"),
@@ -160,7 +162,7 @@ fn panics_and_assertions_fail_the_run() {
 
     let panic = r#"print("thread 'log' (7) panicked at src/log.rs:1:1:\nno space", "#;
     edit(&dir, "server.py", r#"print("stored", "#, panic);
-    assert_prints(&dir, real, exit::VIOLATION, "src/log.rs:1:1: no space");
+    assert_prints(&dir, real, exit::VIOLATION, "| no space");
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn correct_store_passes_and_lossy_store_fails() {
 
     let broken = outcome("loses-writes");
     assert_eq!(broken["verdict"], "violation", "{broken}");
-    assert_ne!(broken["lost_acked_writes"], 0, "{broken}");
+    assert_eq!(broken["linearizable"], false, "{broken}");
 }
 
 #[test]
