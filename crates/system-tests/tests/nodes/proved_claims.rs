@@ -92,6 +92,8 @@ fn cached_read_is_no_lost_write_but_a_dropped_write_is() {
         "forwarding shows that n1 leads"
     );
 
+    assert_eq!(status(&cached, CheckName::LostWrite), "not_observable");
+
     let dropped = run_store("drops-writes");
     assert_eq!(
         dropped.outcome.most_specific_failure(),

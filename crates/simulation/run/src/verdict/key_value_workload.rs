@@ -49,9 +49,14 @@ impl Workload for KeyValueWorkload {
 
     fn find_lost_updates(&self, input: &HistoryInput<'_>, has_split_brain: bool) -> Option<Vec<Violation>> {
         let mut missing_writes = lost_write::check(input.history, input.names);
+        if missing_writes.is_empty() {
+            return Some(missing_writes);
+        }
+
         let evidence = lost_write::LossEvidence::new(input.history, input.trace);
         missing_writes.retain(|missing| evidence.proves_loss(missing, has_split_brain));
-        Some(missing_writes)
+        // A write that is never seen again may be lost even if nothing proves it.
+        (!missing_writes.is_empty()).then_some(missing_writes)
     }
 
     fn is_refuted(&self, history: &History) -> bool {
