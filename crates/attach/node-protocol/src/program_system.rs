@@ -10,7 +10,7 @@ use schism_run::systems::registry::{ExternalProgram, SystemDescriptor, SystemIns
 use schism_run::{RunTarget, System};
 use schism_scenario::RunSettings;
 use schism_sim::host::lock;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -162,9 +162,6 @@ fn intern(program: NodeProgram) -> System {
 
 /// Returns the files that a command names, and those next to them with the same extension, which are probably its
 /// modules. The simulator does not see which files a lockstep program reads.
-///
-/// A command that names no file is either a program on the `PATH`, or runs the sources in the working directory, as
-/// `go run .` and `python3 -m raft` do.
 fn source_files(argv: &[String]) -> Vec<PathBuf> {
     let mut files = BTreeSet::new();
     for named in argv.iter().map(Path::new).filter(|path| path.is_file()) {
@@ -176,60 +173,7 @@ fn source_files(argv: &[String]) -> Vec<PathBuf> {
         let siblings = entries.flatten().map(|entry| named.with_file_name(entry.file_name()));
         files.extend(siblings.filter(|path| path.extension() == Some(extension)));
     }
-    if !files.is_empty() {
-        return files.into_iter().collect();
-    }
-
-    // With arguments, the executable may be an interpreter, whose upgrade is no change of the program.
-    match argv {
-        [name] => find_in_path(name).into_iter().collect(),
-        _ => sources_in_working_dir(),
-    }
-}
-
-fn find_in_path(name: &str) -> Option<PathBuf> {
-    let file_name = format!("{name}{}", std::env::consts::EXE_SUFFIX);
-    std::env::split_paths(&std::env::var_os("PATH")?)
-        .map(|dir| dir.join(&file_name))
-        .find(|path| path.is_file())
-}
-
-/// Returns the source files in the working directory and below it, nearest first.
-fn sources_in_working_dir() -> Vec<PathBuf> {
-    // The working directory may be as large as a home directory.
-    const MAX_DIRS: usize = 200;
-    const MAX_FILES: usize = 1_000;
-    const SKIPPED_DIRS: [&str; 4] = ["node_modules", "target", "vendor", "venv"];
-    const EXTENSIONS: &str = "c cc cjs clj cpp cs erl ex exs fs go h hpp hs java jl js kt lua mjs ml php pl py rb rs \
-        scala swift ts zig";
-
-    let is_source = |path: &Path| {
-        let extension = path.extension().unwrap_or_default();
-        EXTENSIONS.split(' ').any(|known| extension == known)
-    };
-    let mut files = Vec::new();
-    let mut dirs = VecDeque::from([PathBuf::new()]);
-    for _ in 0..MAX_DIRS {
-        let Some(dir) = dirs.pop_front() else { break };
-        let Ok(entries) = Path::new(".").join(&dir).read_dir() else {
-            continue;
-        };
-
-        let names: BTreeSet<_> = entries.flatten().map(|entry| entry.file_name()).collect();
-        for name in names.iter().filter_map(|name| name.to_str()) {
-            let path = dir.join(name);
-            if name.starts_with('.') || SKIPPED_DIRS.contains(&name) {
-                continue;
-            }
-            if path.is_dir() {
-                dirs.push_back(path);
-            } else if is_source(&path) {
-                files.push(path);
-            }
-        }
-    }
-    files.truncate(MAX_FILES);
-    files
+    files.into_iter().collect()
 }
 
 #[cfg(test)]

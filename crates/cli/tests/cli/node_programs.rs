@@ -197,29 +197,6 @@ fn replay_and_resume_notice_a_changed_program() {
     run(&nondeterministic, "replay run.toml", exit::HARNESS, "echo.py differs");
 }
 
-#[test]
-fn command_that_names_no_file_is_fixed_only_by_a_change_of_its_sources() {
-    let dir = TestDir::new();
-    dir.write(
-        "one.toml",
-        include_str!("../../../system-tests/tests/nodes/one-node.toml"),
-    );
-    std::fs::copy(example_path("python/node.py"), dir.path("node.py")).unwrap();
-    let run = |arguments, exit_code| run_with_system(&dir, arguments, "nodes/echo:python3 -B -S -m echo", exit_code);
-
-    // The file `upgraded` stands for a change of the interpreter that hides the bug.
-    let program = include_str!("../../../../examples/nodes/python/echo.py");
-    let broken = r#"["echo"] if __import__("os").path.exists("upgraded") else "wrong""#;
-    dir.write("echo.py", &program.replace(r#"["echo"]"#, broken));
-    run("run one.toml --out run.toml", exit::VIOLATION);
-
-    dir.write("upgraded", "");
-    assert_contains(&run("replay run.toml", exit::INCONCLUSIVE), "no recorded file");
-
-    dir.write("echo.py", program);
-    assert_contains(&run("replay run.toml", exit::OK), "echo.py differs");
-}
-
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom {
     use super::*;

@@ -104,15 +104,14 @@ impl Replay<'_> {
         entry.is_deterministic = Some(second_replay.outcome.digest == replayed.outcome.digest);
 
         if self.system.program().is_none() {
-            // The run depends only on its recording and on this executable, so without a trace that says otherwise, a
-            // replay that differs proves that the executable does.
+            // The system is part of this executable. An unknown build counts as a different one.
             return Ok(entry.same_build != Some(true));
         }
-
-        // Release 0.1.0 recorded no files for a node program whose command names none. Only the behaviour, which has
-        // diverged, can show the fix of such a recording.
-        let is_node_program = !replayed.inputs.has_processes();
-        let omits_known_files = recording.inputs.programs.is_empty() && !replayed.inputs.programs.is_empty();
-        Ok(changes.has_system_changed || (is_node_program && omits_known_files))
+        if recording.inputs.programs.is_empty() {
+            // A node program whose command names no file can be identified only by its behaviour, which has diverged.
+            let is_node_program = !replayed.inputs.has_processes();
+            return Ok(is_node_program);
+        }
+        Ok(changes.has_system_changed)
     }
 }
