@@ -1,7 +1,7 @@
 //! The messages between the simulator and the process of a storage.
 //!
 //! Each is its length as four bytes, followed by MessagePack. That format describes itself, so unlike postcard it supports
-//! all of serde's attributes, and unlike JSON any key in a map. A value that it would change passes as postcard.
+//! all of serde's attributes, and unlike JSON any key in a map.
 
 use crate::application::{Application, SnapshotData};
 use crate::checker::Difference;
@@ -17,9 +17,6 @@ use std::ops::{Bound, RangeInclusive};
 
 /// The line that precedes the first event. Before it, the output belongs to libtest.
 pub(super) const GREETING: &str = "schism-openraft storage\n";
-
-/// The byte that precedes a value in postcard. No value in MessagePack starts with it.
-const POSTCARD_MARKER: u8 = 0xc1;
 
 /// Identifies a request, a flush callback or a responder. An object is known by the request that has created it.
 pub(super) type Id = u64;
@@ -141,28 +138,18 @@ pub(super) fn encode<T: Serialize>(value: &T) -> Result<ByteBuf, EncodingError> 
     Ok(ByteBuf::from(bytes))
 }
 
-/// Like [`encode`], for a value of the application that may contain `Some(None)` or `Some(())`. MessagePack turns these
-/// into `None`, which is shorter in postcard. Only the lengths are compared, because a map may change its order.
-pub(super) fn encode_exactly<T: Serialize + DeserializeOwned>(value: &T) -> Result<ByteBuf, EncodingError> {
+/// Like [`encode`], but fails if the copy lacks a part of `value`, as when MessagePack turns `Some(None)` into `None`. A
+/// snapshot or a response need not implement `Debug` or `PartialEq`, so their sizes are compared.
+pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<ByteBuf, EncodingError> {
+    let size = |value: &T| postcard_encoding::try_encode(value).map(|bytes| bytes.len());
     let bytes = encode(value)?;
-    let Some(exact) = postcard_encoding::try_encode(value) else {
-        return Ok(bytes);
-    };
-
-    let is_intact = |copy: Option<T>| {
-        let encoded = copy.and_then(|copy| postcard_encoding::try_encode(&copy));
-        encoded.is_some_and(|encoded| encoded.len() == exact.len())
-    };
-    if is_intact(decode(&bytes).ok()) || !is_intact(postcard_encoding::decode(&exact)) {
-        return Ok(bytes);
+    if size(&decode(&bytes)?) < size(value) {
+        return Err(EncodingError::new::<T>("its copy lacks a part, such as a `Some(None)`"));
     }
-    Ok(ByteBuf::from([&[POSTCARD_MARKER][..], &exact[..]].concat()))
+    Ok(bytes)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    if let [POSTCARD_MARKER, exact @ ..] = bytes {
-        return postcard_encoding::decode(exact).ok_or_else(|| EncodingError::new::<T>("it cannot be decoded"));
-    }
     rmp_serde::from_slice(bytes).map_err(EncodingError::new::<T>)
 }
 
@@ -197,7 +184,7 @@ pub struct Serializable;
 
 impl<T: Serialize + DeserializeOwned> EncodableSnapshot<Serializable> for T {
     fn encode(&self) -> Result<ByteBuf, EncodingError> {
-        encode_exactly(self)
+        encode_checked(self)
     }
 
     fn decode(bytes: &[u8]) -> Result<T, EncodingError> {
@@ -236,7 +223,7 @@ impl<A: Application> Codec<A> {
         SnapshotData<A>: EncodableSnapshot<Kind>,
     {
         Codec {
-            encode_state: encode_exactly,
+            encode_state: encode,
             decode_state: decode,
             encode_snapshot: EncodableSnapshot::encode,
             decode_snapshot: EncodableSnapshot::decode,
@@ -257,11 +244,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nested_option_is_preserved() {
+    fn value_that_would_change_is_an_error() {
         for value in [None, Some(None), Some(Some(7u8))] {
-            let bytes = encode_exactly(&value).unwrap();
-            assert_eq!(decode::<Option<Option<u8>>>(&bytes).unwrap(), value);
-            assert_eq!(bytes[0] == POSTCARD_MARKER, value == Some(None));
+            assert_eq!(encode_checked(&value).is_err(), value == Some(None));
         }
     }
 }

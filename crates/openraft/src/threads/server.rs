@@ -235,7 +235,7 @@ impl<A: Application> Dispatcher<A> {
         immediate_task::spawn(async move {
             match response.await {
                 Some(response) => {
-                    let bytes = protocol::encode_exactly(&response).unwrap_or_else(|error| reject(error));
+                    let bytes = protocol::encode_checked(&response).unwrap_or_else(|error| reject(error));
                     outbox::complete(id, Ok(bytes));
                 }
                 None => outbox::send(&Event::Dropped(id)),
