@@ -153,8 +153,9 @@ fn find_real_file(descriptor: i32) -> Option<(PathBuf, FileId)> {
 
     let link = descriptor_link(descriptor);
     let path = link.read_link().ok().filter(|path| !is_simulated(path))?;
-    // A careful store also syncs the parent of its directory, which is real.
-    let metadata = link.metadata().ok().filter(Metadata::is_file)?;
+    // A careful store also syncs the parent of its directory, which is real. The path of a deleted file, or of shared memory
+    // such as the simulator's, leads nowhere.
+    let metadata = path.metadata().ok().filter(Metadata::is_file)?;
     Some((path, file_id(&metadata)))
 }
 
