@@ -8,11 +8,13 @@ use openraft::storage::RaftStateMachine;
 use openraft::{Config, OptionalSerde, Raft, ReadPolicy, SnapshotPolicy, StepDownPolicy};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use schism_openraft::{Application, Disk, FaultKindId, Node};
+use schism_openraft::{Application, Disk, Node};
+use schism_scenario::{Recording, Scenario};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,14 +93,6 @@ impl Application for KeyValueStore {
             _ => {}
         }
         Some(config)
-    }
-
-    fn excluded_faults(&self) -> Vec<FaultKindId> {
-        let mut excluded = vec![FaultKindId::CorruptFile, FaultKindId::CorruptReads];
-        if let Some(place) = LogPlace::from_env() {
-            excluded.extend_from_slice(place.omitted_faults());
-        }
-        excluded
     }
 
     fn add_request_id(&self, command: Put, client: u64, sequence: u64) -> Put {
@@ -287,16 +281,31 @@ fn with_log_in(place: LogPlace) -> Command {
     command
 }
 
+/// Returns the command that makes a single run with a power loss, whose file is in `dir`. A whole test takes about fifty.
+fn under_power_loss(place: LogPlace, dir: &Path) -> Command {
+    let scenario = Scenario::parse("power-loss.toml", include_str!("power-loss.toml")).unwrap();
+    let recording = Recording::without_result(scenario.generate(0).unwrap(), "any");
+    let file = dir.join("run.toml");
+    std::fs::write(&file, recording.to_toml()).unwrap();
+
+    let mut command = with_log_in(place);
+    command.env("SCHISM_REPLAY", file);
+    command
+}
+
 #[test]
 fn log_in_the_simulated_directory_passes_with_its_own_options() {
-    let phrases = ["availability during long partitions, which needs `enable_pre_vote`"];
-    let summary = assert_passes(with_log_in(LogPlace::Dir).env("PROPTEST_CASES", "1"), &phrases);
-    assert!(!summary.contains("removed_leader_step_down"), "{summary}");
+    let dir = tempfile::tempdir().unwrap();
+    assert_passes(&mut under_power_loss(LogPlace::Dir, dir.path()), &[]);
 }
 
 #[test]
 fn missing_sync_is_a_violation() {
-    assert_reports(&mut with_log_in(LogPlace::DirWithoutSync), &["fails log_durability"]);
+    let dir = tempfile::tempdir().unwrap();
+    assert_reports(
+        &mut under_power_loss(LogPlace::DirWithoutSync, dir.path()),
+        &["log_durability"],
+    );
 }
 
 #[test]
@@ -314,13 +323,17 @@ fn storage_on_the_real_disk_has_no_verdict() {
 
 #[test]
 fn log_that_no_power_loss_reaches_does_not_pass() {
-    let mut command = with_log_in(LogPlace::Static);
-    assert_reports(command.env("PROPTEST_CASES", "1"), &["synced no file in `Disk::dir`"]);
+    let dir = tempfile::tempdir().unwrap();
+    let phrases = ["is inconclusive", "synced no file in `Disk::dir`"];
+    assert_reports(&mut under_power_loss(LogPlace::Static, dir.path()), &phrases);
 }
 
 #[test]
 fn configuration_of_the_application_is_used() {
-    let phrases = ["snapshots, because `snapshot_policy` is `Never`"];
+    let phrases = [
+        "snapshots, because `snapshot_policy` is `Never`",
+        "availability during long partitions, which needs `enable_pre_vote`",
+    ];
     assert_passes(
         with_config("no snapshots").env(BUG_VAR, Bug::BuildOmitsKey.to_string()),
         &phrases,

@@ -2,7 +2,7 @@
 
 use crate::flushers::{last_state, recover, to_line};
 use crate::store::{Flush, PersistentState, Store};
-use schism_openraft::{Disk, FaultKindId};
+use schism_openraft::Disk;
 use schism_sim::host::{SimStateAccess, current_host};
 use schism_trace::HostId;
 use std::collections::BTreeMap;
@@ -43,14 +43,6 @@ pub(crate) enum LogPlace {
 impl LogPlace {
     pub(crate) fn from_env() -> Option<LogPlace> {
         Some(std::env::var(PLACE_VAR).ok()?.parse().unwrap())
-    }
-
-    /// Returns the faults that the test omits, because runs with files are slow. `examples/openraft` gets all of them.
-    pub(crate) fn omitted_faults(self) -> &'static [FaultKindId] {
-        match self {
-            LogPlace::Dir => &[FaultKindId::Partition, FaultKindId::PowerLoss, FaultKindId::SlowDisk],
-            _ => &[],
-        }
     }
 
     pub(crate) fn open(self, disk: &Disk) -> io::Result<Store> {
