@@ -8,7 +8,7 @@ use super::edn_parser::{Edn, EdnReader};
 use super::event_order_recovery::{self, EventPosition, OrderValidator};
 use super::outcome_fields::reports_success;
 use super::process_roles::{NonClients, ProcessRoles, is_nemesis, nemesis};
-use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
+use super::raw_history::{EventType, HistoryBuilder, QUERY_OPS, RawEvent, RawHistory, locate_error};
 use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 
@@ -19,12 +19,15 @@ pub(super) fn read(reader: EdnReader<'_>) -> Result<RawHistory, FormatError> {
         reader,
         is_one_line,
         non_clients: NonClients::default(),
+        is_empty_text_absent: false,
     };
 
     // Almost all histories are in order and have only clients and a nemesis, so one pass is enough.
     let mut pass = source.pair_in_line_order()?;
     source.non_clients = std::mem::take(&mut pass.roles).into_non_clients();
-    if !source.non_clients.is_empty() {
+    // Porcupine's key-value store represents an absent key as the empty string, so its reads never return nil.
+    source.is_empty_text_absent = pass.has_empty_text && !pass.reads_nil;
+    if !source.non_clients.is_empty() || source.is_empty_text_absent {
         drop(pass);
         pass = source.pair_in_line_order()?;
     }
@@ -44,6 +47,8 @@ struct EventSource<'a> {
     reader: EdnReader<'a>,
     is_one_line: bool,
     non_clients: NonClients,
+    /// Whether the empty string stands for nil in events with a `:key`.
+    is_empty_text_absent: bool,
 }
 
 /// The result of pairing events as they arrive, and the evidence on whether that was right.
@@ -53,6 +58,14 @@ struct LineOrderPass {
     pairing_result: Result<(), FormatError>,
     order: OrderValidator,
     roles: ProcessRoles,
+    /// Whether an event with a `:key` has the empty string as its value.
+    has_empty_text: bool,
+    /// Whether an acknowledged read has returned nil.
+    reads_nil: bool,
+}
+
+fn has_key_and_empty_text(event: &RawEvent<'_>) -> bool {
+    event.key.is_some() && matches!(&event.value, Some(Edn::Text(text)) if text.is_empty())
 }
 
 impl<'a> EventSource<'a> {
@@ -62,11 +75,16 @@ impl<'a> EventSource<'a> {
             pairing_result: Ok(()),
             order: OrderValidator::default(),
             roles: ProcessRoles::default(),
+            has_empty_text: false,
+            reads_nil: false,
         };
         self.for_each_event(|position, event| {
             pass.roles.observe(&event.process, event.kind, &event.f);
             if !event.is_nemesis() {
                 pass.order.observe(event.line, event.kind, &position);
+                pass.has_empty_text |= has_key_and_empty_text(&event);
+                let is_response = event.kind == EventType::Ok && QUERY_OPS.contains(&&*event.f);
+                pass.reads_nil |= is_response && event.value == Some(Edn::Nil);
             }
             if pass.pairing_result.is_ok() {
                 pass.pairing_result = pass.builder.push(event);
@@ -98,7 +116,12 @@ impl<'a> EventSource<'a> {
             number += 1;
             let line = if is_one_line { number } else { reader.line };
             match parse_event(reader, line, &self.non_clients) {
-                Ok((position, event)) => visit(position, event),
+                Ok((position, mut event)) => {
+                    if self.is_empty_text_absent && has_key_and_empty_text(&event) {
+                        event.value = Some(Edn::Nil);
+                    }
+                    visit(position, event);
+                }
                 Err(error) if is_one_line => return Err(locate_error(FormatError { line, ..error }, is_one_line)),
                 Err(error) => return Err(error),
             }
@@ -141,10 +164,6 @@ fn parse_event<'a>(
         fields.process = nemesis();
     }
     fields.process = non_clients.rename(fields.process);
-    // Porcupine's key-value store represents an absent key as the empty string.
-    if fields.key.is_some() && matches!(&fields.value, Some(Edn::Text(text)) if text.is_empty()) {
-        fields.value = Some(Edn::Nil);
-    }
 
     fields.into_event(line)
 }

@@ -5,13 +5,14 @@
 //! if it behaves like one.
 
 use super::edn_parser::Edn;
-use super::raw_history::{EventType, is_model_operation};
+use super::raw_history::{EventType, is_model_operation, may_be_nemesis_action};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the events of a named process have shown.
 #[derive(Default)]
 struct Activity {
-    /// Whether any event is not `:info`, which is the type of both events of a nemesis action.
+    events: usize,
+    /// Whether any event cannot belong to a nemesis action, which has two events of the type `:info`.
     makes_requests: bool,
     /// Whether any event names an operation of a model.
     uses_model: bool,
@@ -31,15 +32,23 @@ impl ProcessRoles {
             self.has_numbered = true;
         } else if !is_nemesis(process) {
             let activity = self.named.entry(process.clone()).or_default();
-            activity.makes_requests |= kind != EventType::Info;
+            activity.events += 1;
+            activity.makes_requests |= kind != EventType::Info || !may_be_nemesis_action(f);
             activity.uses_model |= is_model_operation(f);
         }
     }
 
     /// Returns the processes that are not clients, apart from `:nemesis`.
     pub(super) fn into_non_clients(self) -> NonClients {
-        // Without numbered processes, the history does not follow Jepsen's rule, and an unknown operation is an error.
-        let is_client = |activity: &Activity| activity.makes_requests && (activity.uses_model || !self.has_numbered);
+        let is_client = |activity: &Activity| {
+            if activity.uses_model {
+                // Skipping a lone `:info` would hide an update that a later read may return.
+                activity.makes_requests || activity.events == 1
+            } else {
+                // Without numbered processes, the history does not follow Jepsen's rule, and an unknown operation is an error.
+                activity.makes_requests && !self.has_numbered
+            }
+        };
         let others = self.named.into_iter().filter(|(_, activity)| !is_client(activity));
         NonClients(others.map(|(process, _)| process).collect())
     }

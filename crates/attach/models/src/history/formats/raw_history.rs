@@ -219,7 +219,7 @@ impl RawEvent<'_> {
 }
 
 /// Operations whose completion must have a value.
-const QUERY_OPS: [&str; 5] = ["read", "get", "r", "dequeue", "drain"];
+pub(super) const QUERY_OPS: [&str; 5] = ["read", "get", "r", "dequeue", "drain"];
 /// Operations that no model supports. They must be recognized in a log, so that the history is rejected.
 const UNSUPPORTED_OPS: [&str; 2] = ["txn", "transfer"];
 
@@ -230,6 +230,11 @@ const VALUELESS_OPS: [&str; 5] = ["delete", "del", "remove", "acquire", "release
 pub(super) fn is_model_operation(f: &str) -> bool {
     let names: [&[&str]; 4] = [&QUERY_OPS, &UPDATE_OPS, &VALUELESS_OPS, &UNSUPPORTED_OPS];
     names.iter().any(|names| names.contains(&f)) || ALIASES.iter().any(|(alias, _)| *alias == f)
+}
+
+/// Returns `true` if a nemesis may also call an action `f`, as when it adds or removes a node.
+pub(super) fn may_be_nemesis_action(f: &str) -> bool {
+    f == "add" || VALUELESS_OPS.contains(&f) || !is_model_operation(f)
 }
 
 /// Pairs invocations with completions.

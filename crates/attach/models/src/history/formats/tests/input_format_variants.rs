@@ -602,3 +602,24 @@ fn keys_may_be_vectors() {
     let history = raw(&(acquire(0, "[:l 1]") + &acquire(1, "[:l 2]")));
     assert_ne!(history.operations[0].key, history.operations[1].key);
 }
+
+#[test]
+fn empty_string_means_absent_only_if_no_read_returns_nil() {
+    let operation = |f: &str, argument: &str, result: &str| {
+        let event = |kind, value| format!("{{:process 0, :type :{kind}, :f :{f}, :key 1, :value {value}}}\n");
+        event("invoke", argument) + &event("ok", result)
+    };
+    let empty = r#""""#;
+    let put = &*operation("put", empty, empty);
+    let get_empty = &*operation("get", "nil", empty);
+    let get_nil = &*operation("get", "nil", "nil");
+
+    for (operations, is_valid) in [
+        ([get_empty, put, get_empty], true),
+        ([get_nil, put, get_empty], true),
+        ([get_nil, put, get_nil], false),
+    ] {
+        let text = operations.concat();
+        assert_eq!(verdict(&parse(&text)), Some(is_valid), "{text}");
+    }
+}

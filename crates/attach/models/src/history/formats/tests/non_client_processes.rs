@@ -60,6 +60,12 @@ fn named_client_is_not_skipped() {
     for text in in_every_format(&lacks_invocation) {
         assert_rejected(&text, Line(3), "did not invoke");
     }
+    for (f, count) in [("write", 1), ("write", 2), ("delete", 1)] {
+        let unknown_outcomes = vec![(":alice", "info", f, "2"); count];
+        for text in in_every_format(&[&WRITE[..], &unknown_outcomes, &read_by("1", "2")].concat()) {
+            assert_rejected(&text, Line(3), "did not invoke");
+        }
+    }
     for text in in_every_format(&[(":alice", "invoke", "swap", "1"), (":alice", "ok", "swap", "1")]) {
         assert_rejected(&text, Line(1), "not a known operation");
     }
