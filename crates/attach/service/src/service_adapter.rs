@@ -280,7 +280,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
 #[deny(clippy::missing_trait_methods)]
 impl<S: Service> SystemUnderTest for ServiceCluster<S> {
     fn assumptions(&self) -> FaultAssumptions {
-        self.service.assumptions()
+        let mut own = self.service.assumptions();
+        let usual = FaultAssumptions::default();
+        own.states_clock_bounds |= own.max_drift_ppm != usual.max_drift_ppm || own.max_offset_ms != usual.max_offset_ms;
+        own
     }
 
     fn hosts(&self) -> HostSettings {

@@ -293,6 +293,8 @@ impl<'v, 'a> Parser<'v, 'a> {
         };
 
         let mut assumptions = fields.assumptions;
+        assumptions.states_clock_bounds = field(self.root, "assumptions")
+            .is_some_and(|table| field(table, "max_drift_ppm").is_some() || field(table, "max_offset_ms").is_some());
         assumptions.nodes.retain(|size| *size >= definitions.hosts.min_nodes());
         if fields.single_node {
             assumptions.nodes = vec![1];

@@ -21,6 +21,10 @@ pub struct FaultAssumptions {
     pub max_drift_ppm: u64,
     /// The maximum offset of a wall clock, in milliseconds.
     pub max_offset_ms: u64,
+    /// Whether the system states a bound on its clocks itself. Every generator then keeps to both bounds.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub states_clock_bounds: bool,
 }
 
 impl Default for FaultAssumptions {
@@ -32,6 +36,7 @@ impl Default for FaultAssumptions {
             tolerates_disk_loss: false,
             max_drift_ppm: 500,
             max_offset_ms: 2000,
+            states_clock_bounds: false,
         }
     }
 }

@@ -5,9 +5,11 @@
 //! * `adaptive_sampling`, `seed_configuration`: also sample the timing and the workload, scaled to the system.
 //! * `enumerated_scenario`: selects one of all schedules within a bound.
 //! * `measurement`, `measurement_runs`, `system_profile`: measure the system.
+//! * `clock_bounds`: keeps clock faults within the bounds that a system states.
 //! * `user_requests`: what must be tested because the user has asked for it.
 
 mod adaptive_sampling;
+mod clock_bounds;
 mod enumerated_scenario;
 mod materialize;
 mod measurement;
@@ -60,6 +62,8 @@ pub struct Generator {
     /// The measurements, if the scenario is adaptive.
     profile: Option<SystemProfile>,
     requests: UserRequests,
+    /// Whether generated clock faults keep to the system's assumptions.
+    limits_clocks: bool,
 }
 
 /// The way in which a scenario generates the run of a seed.
@@ -92,8 +96,13 @@ impl Generator {
                 system,
                 profile: None,
                 requests: UserRequests::default(),
+                limits_clocks: false,
             });
         };
+
+        // The flag is not serialized, so it must not reach the profile, which a resumed sweep compares with its log.
+        let states_clock_bounds = std::mem::take(&mut system.assumptions.states_clock_bounds);
+        let limits_clocks = states_clock_bounds && !clock_bounds::has_own_ranges(scenario);
 
         // The system and the nemesis both get the kinds that either excludes.
         let excluded = &mut system.assumptions.excluded_faults;
@@ -122,6 +131,7 @@ impl Generator {
             system,
             profile,
             requests,
+            limits_clocks,
         })
     }
 
@@ -178,6 +188,9 @@ impl Generator {
         spec.faults
             .retain(|fault| fault.origin == Origin::Listed || !excluded.contains(&fault.kind.id()));
         spec.reactions.excluded_kinds.clone_from(excluded);
+        if self.limits_clocks {
+            clock_bounds::apply(&mut spec, &self.system.assumptions);
+        }
 
         spec.reactions.named_patterns.clone_from(&self.requests.patterns);
         spec.requirements.needs_leader_reads = self.requests.reads_at_leaders;
