@@ -455,7 +455,8 @@ impl AdaptiveSampler<'_> {
     fn sample_message_faults(&mut self) {
         // Systems that record a log also deduplicate requests, and their messages are not retransmitted by TCP.
         let applies = self.profile.records_log && self.profile.tolerates(FaultKindId::Messages);
-        if !applies || !self.sampler.one_in(3) {
+        let has_own_faults = self.scenario.settings.messages != MessageChaos::NONE;
+        if !applies || has_own_faults || !self.sampler.one_in(3) {
             return;
         }
 
@@ -771,6 +772,24 @@ mod tests {
             ..Default::default()
         };
         sample_service(&profile, 200)
+    }
+
+    #[test]
+    fn message_faults_are_sampled_only_if_the_scenario_has_none() {
+        let mut scenario = crate::find_built_in("service").unwrap();
+        let swarm = scenario.swarm.clone().unwrap();
+        let mut profile = SystemProfile {
+            records_log: true,
+            ..SystemProfile::default()
+        };
+        profile.assumptions.nodes = vec![3];
+        let keeps_messages = |scenario: &Scenario| {
+            (0..20).all(|seed| sample(scenario, &swarm, &profile, seed).settings.messages == scenario.settings.messages)
+        };
+
+        assert!(!keeps_messages(&scenario));
+        scenario.settings.messages.loss_ppm = 7;
+        assert!(keeps_messages(&scenario));
     }
 
     #[test]
