@@ -143,7 +143,7 @@ pub(super) fn encode<T: Serialize>(value: &T) -> Result<ByteBuf, EncodingError> 
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<ByteBuf, EncodingError> {
     let size = |value: &T| postcard_encoding::try_encode(value).map(|bytes| bytes.len());
     let bytes = encode(value)?;
-    if size(&decode(&bytes)?) < size(value) {
+    if size(&decode::<T>(&bytes)?) < size(value) {
         return Err(EncodingError::new::<T>("its copy lacks a part, such as a `Some(None)`"));
     }
     Ok(bytes)
