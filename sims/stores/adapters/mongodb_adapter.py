@@ -24,8 +24,8 @@ def driver_options(config):
     return {
         "retryWrites": False,
         "retryReads": False,
-        # By default, the driver waits for servers to announce changes. One that has lost power never does, so the driver
-        # would fail to find the new primary for half a minute, and the run would blame the store.
+        # By default, the driver waits for servers to announce changes. One that has lost power never does, so the
+        # driver would fail to find the new primary for half a minute, and the run would blame the store.
         "serverMonitoringMode": "poll",
         "heartbeatFrequencyMS": 500,
         "socketTimeoutMS": timeout_ms,
