@@ -92,6 +92,8 @@ pub(crate) struct ServiceCluster<S: Service> {
     model: S::Model,
     workload: Box<dyn Workload>,
     context: Rc<ServiceContext>,
+    /// The fields of the scenario that the service never sees.
+    unapplied_fields: BTreeMap<String, String>,
     invalid_response: OnceLock<NodePanic>,
     /// The first panic in `call` or `check_invariants`.
     first_failure: OnceLock<NodePanic>,
@@ -321,7 +323,9 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
     }
 
     fn untested_features(&self) -> BTreeMap<String, String> {
-        self.service.untested_features()
+        let mut untested = self.service.untested_features();
+        untested.extend(self.unapplied_fields.clone());
+        untested
     }
 
     fn warm_up_exchanges(&self) -> Vec<(kv::RequestId, String)> {
@@ -375,6 +379,7 @@ pub(crate) fn adapt_service<S: Service>(
             has_served: false.into(),
             outputs: Default::default(),
         }),
+        unapplied_fields: settings.unapplied_raft_fields(),
         invalid_response: OnceLock::new(),
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),

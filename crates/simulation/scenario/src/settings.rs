@@ -52,7 +52,7 @@ pub struct RunSettings {
     /// The number of log entries that openraft passes to the network at a time. `None` uses its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entries_per_message: Option<u64>,
-    /// Whether the systems built on openraft hold a pre-vote before an election. `None` means that they do.
+    /// Whether the systems built on openraft or raft-rs hold a pre-vote before an election. `None` uses their default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_vote: Option<bool>,
     /// The number of client sessions that the systems built on openraft keep. `None` uses their default.
@@ -242,6 +242,26 @@ impl RunSettings {
         let problem = format!("the two files expect different results of `{system}`");
         let help = "remove the `expect` table of the scenario or of the system file, or change the scenario's `name`";
         Err(ScenarioError::without_location(&self.name, problem, help.to_owned()))
+    }
+
+    /// Returns the fields that configure the built-in Raft systems and are set, each with the reason why a user's own system
+    /// is not tested with it. `snapshot_entries` and `retained_entries` are left out, because built-in scenarios set them.
+    #[doc(hidden)]
+    pub fn unapplied_raft_fields(&self) -> BTreeMap<String, String> {
+        const REASON: &str = "the field does not reach this system; remove it, and configure the system itself";
+
+        let fields = [
+            ("entries_per_message", self.entries_per_message.is_some()),
+            ("pre_vote", self.pre_vote.is_some()),
+            ("max_sessions", self.max_sessions.is_some()),
+            ("journal_slack_bytes", self.journal_slack_bytes.is_some()),
+            ("storage_delay_ms", self.storage_delay_ms.is_some()),
+            ("bootstrap", self.bootstrap.is_some()),
+        ];
+        let set_fields = fields.into_iter().filter(|(_, is_set)| *is_set);
+        set_fields
+            .map(|(name, _)| (name.to_owned(), REASON.to_owned()))
+            .collect()
     }
 
     /// Selects the `fast` simulator unless one is specified. Intended for long sweeps and interactive use.

@@ -31,6 +31,22 @@ fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
     assert_eq!(first.converged, Some(true));
 }
 
+#[test]
+fn isolated_node_of_raft_rs_raises_its_term_only_without_pre_vote() {
+    let last_term = |pre_vote| {
+        let mut scenario = load("split-brain").unwrap();
+        scenario.settings.pre_vote = pre_vote;
+        let events = run_seed(&scenario, schism_designs::RAFT_RS, 3).trace.events;
+        let terms = events.iter().filter_map(|event| match event.kind {
+            EventKind::Vote { term, .. } => Some(term),
+            _ => None,
+        });
+        terms.max().unwrap()
+    };
+
+    assert!(last_term(Some(false)) > last_term(None) + 2);
+}
+
 /// Asserts that the trace of a run has an event whose kind matches a pattern.
 macro_rules! assert_has_event {
     ($run:expr, $pattern:pat $(if $guard:expr)?) => {

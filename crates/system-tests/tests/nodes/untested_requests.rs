@@ -54,6 +54,18 @@ fn has_reason(outcome: &schism_run::RunOutcome, start: &str) -> bool {
 }
 
 #[test]
+fn setting_that_the_program_does_not_receive_is_inconclusive() {
+    let reasons = |field: &str| {
+        let code = "node.on('echo')(lambda m: node.reply(m, type='echo_ok', echo=m['body']['echo']))\nnode.run()";
+        let run = run_code(&format!("{field}\n{ONE_NODE}"), NodeService::Echo, code);
+        run.outcome.inconclusive.join("; ")
+    };
+
+    assert_eq!(reasons("entries_per_message = 2"), "");
+    assert!(reasons("pre_vote = false").starts_with("pre_vote was not tested"));
+}
+
+#[test]
 fn cas_errors_are_checked_against_the_stored_value() {
     let correct = run_store("").outcome;
     assert_eq!(correct.verdict, Verdict::Pass);

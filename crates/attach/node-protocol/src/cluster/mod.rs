@@ -77,6 +77,8 @@ const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// A cluster whose nodes are external processes.
 pub(crate) struct NodesCluster {
     shared: Arc<SharedState>,
+    /// The fields of the scenario that the program never sees.
+    unapplied_fields: BTreeMap<String, String>,
 }
 
 /// The state shared by the nodes and clients of a run.
@@ -128,8 +130,15 @@ impl NodesCluster {
             journal,
             pending_setup: Mutex::default(),
         };
+
+        let mut unapplied_fields = settings.unapplied_raft_fields();
+        if program.protocol == NodeProtocol::Lockstep {
+            // `init` passes it on.
+            unapplied_fields.remove("entries_per_message");
+        }
         NodesCluster {
             shared: Arc::new(shared),
+            unapplied_fields,
         }
     }
 }
@@ -282,6 +291,10 @@ impl Cluster for NodesCluster {
 impl SystemUnderTest for NodesCluster {
     fn role_names(&self) -> RoleNames {
         *lock(&self.shared.role_names)
+    }
+
+    fn untested_features(&self) -> BTreeMap<String, String> {
+        self.unapplied_fields.clone()
     }
 
     fn adapt_operation(&self, op: Op) -> Op {

@@ -270,6 +270,16 @@ fn read_of_an_update_that_was_never_made_fails() {
 }
 
 #[test]
+fn setting_of_the_raft_store_is_inconclusive() {
+    let mut scenario = scenario();
+    scenario.settings.pre_vote = Some(false);
+
+    let outcome = run_service(set(Bug::None), &scenario, 0).outcome;
+    assert_eq!(outcome.inconclusive.len(), 1, "{:?}", outcome.inconclusive);
+    assert!(outcome.inconclusive[0].starts_with("pre_vote was not tested"));
+}
+
+#[test]
 fn permanent_fault_is_inconclusive() {
     let mut scenario = scenario();
     scenario.faults[0].for_ms = None;

@@ -100,6 +100,7 @@ pub(crate) struct RaftRsNodeConfig {
     snapshot_entries: u64,
     /// The number of entries that are retained in the log although a snapshot covers them.
     retained_entries: u64,
+    pre_vote: bool,
     variant: RaftRsVariant,
 }
 
@@ -112,6 +113,7 @@ impl RaftRsNodeConfig {
             min_election_tick: self.lease_ticks + self.election_ticks.start,
             max_election_tick: self.lease_ticks + self.election_ticks.end,
             heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
+            pre_vote: self.pre_vote,
             ..raft::Config::default()
         };
 
@@ -133,7 +135,6 @@ impl RaftRsNodeConfig {
                 max_size_per_msg: 1 << 20,
                 skip_bcast_commit: false,
                 check_quorum: true,
-                pre_vote: true,
                 ..common
             }
         }
@@ -182,6 +183,7 @@ impl RaftRsCluster {
             call_timeout: election_min,
             snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
             retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            pre_vote: deployment.pre_vote.unwrap_or(!variant.follows_paper()),
             variant,
         };
         RaftRsCluster {
