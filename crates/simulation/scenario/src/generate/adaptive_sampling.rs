@@ -783,13 +783,14 @@ mod tests {
             ..SystemProfile::default()
         };
         profile.assumptions.nodes = vec![3];
-        let keeps_messages = |scenario: &Scenario| {
-            (0..20).all(|seed| sample(scenario, &swarm, &profile, seed).settings.messages == scenario.settings.messages)
+        let keeps_loss = |scenario: &Scenario| {
+            let mut samples = (0..20).map(|seed| sample(scenario, &swarm, &profile, seed));
+            samples.all(|sampled| sampled.settings.messages.loss_ppm == scenario.settings.messages.loss_ppm)
         };
 
-        assert!(!keeps_messages(&scenario));
+        assert!(!keeps_loss(&scenario));
         scenario.settings.messages.loss_ppm = 7;
-        assert!(keeps_messages(&scenario));
+        assert!(keeps_loss(&scenario));
     }
 
     #[test]
