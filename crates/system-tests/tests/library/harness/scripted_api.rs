@@ -354,7 +354,7 @@ async fn with_listed_fault(_cluster: Cluster<Log>) {}
 fn scenario_with_faults_is_rejected() {
     let lines = failure_output("scripted_api::with_listed_fault", &[]);
     let report = unwrapped(&lines.join(" "));
-    assert!(report.contains("remove `workload`, `faults` from"), "{report}");
+    assert!(report.contains("remove `faults`, `workload` from"), "{report}");
 }
 
 #[test]
